@@ -34,10 +34,12 @@ RELEASES = {
     "1.3": "e243b95",
     "1.4": "cbb886e",
     "1.5": "214041d",
-    "2.0": PREVIOUS_RELEASE,
+    "2.0": "dd95834",
+    "3.0": PREVIOUS_RELEASE,
 }
 WITHOUT_BACKUP_AND_AUDIT = ("0.1", "0.2")
 UNFINISHED = "The upgrade is not finished"
+FINISHED = "The upgrade is finished"
 
 
 def code_of(release: str, directory: Path) -> Path:
@@ -108,7 +110,7 @@ def engine(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFact
         yield {"STORE": "etcd", "QUEUE": "etcd", "EXECUTOR_ELECTION": "etcd", "ETCD_ENDPOINTS": endpoints}
 
 
-def test_a_shop_of_release_1_5_at_level_15_reaches_the_floor_and_release_2_0_reads_it(
+def test_a_shop_of_release_1_5_at_level_15_reaches_the_floor_and_release_3_0_reads_it(
     tmp_path: Path, engine: dict[str, str]
 ) -> None:
     owner = Owner(tmp_path, "1.0", **(engine or {"MUTUAL_TLS": "on"}))
@@ -120,9 +122,8 @@ def test_a_shop_of_release_1_5_at_level_15_reaches_the_floor_and_release_2_0_rea
     with owner.running(NEW_CODE):
         owner.sell()
         owner.run("orders", "refund", with_code, "--reason", "Torn.")
-        assert UNFINISHED not in owner.run("status")
-        assert "nothing to finish" in owner.run("upgrade", "finish")
-    with owner.running(code_of("2.0", tmp_path)):
+        assert UNFINISHED in owner.run("status")
+    with owner.running(code_of("3.0", tmp_path)):
         assert "Torn." in owner.run("orders", "show", with_code)
         owner.run("orders", "erase", "--order", with_code)
         owner.sell()
@@ -149,7 +150,8 @@ def test_the_data_and_the_backup_of_an_older_shop_open(tmp_path: Path, release: 
         with owner.running(NEW_CODE, restored):
             owner.run("orders", "refund", old_order, "--reason", "Torn.")
             owner.run("orders", "erase", "--order", old_order)
-            assert UNFINISHED not in owner.run("status")
+            # A restored shop starts at the newest level.
+            assert (UNFINISHED in owner.run("status")) == (restored is None)
 
 
 def test_release_1_0_starts_again_with_the_copy_from_before_the_floor(tmp_path: Path) -> None:
@@ -157,39 +159,39 @@ def test_release_1_0_starts_again_with_the_copy_from_before_the_floor(tmp_path: 
     with owner.running(owner.old_code):
         owner.sell()
     with owner.running(NEW_CODE):
-        assert "nothing to finish" in owner.run("upgrade", "finish")
+        assert FINISHED in owner.run("upgrade", "finish", "--no-backup")
     upgraded = owner.system.data_directory.rename(tmp_path / "upgraded")
     (upgraded / rollback_copy.FOLDER).rename(owner.system.data_directory)
     with owner.running(owner.old_code):
         owner.sell()
 
 
-def test_a_shop_of_release_2_0_has_no_upgrade_to_finish_and_can_return(tmp_path: Path) -> None:
-    owner = Owner(tmp_path, "2.0", MUTUAL_TLS="on")
+def test_a_shop_can_return_to_release_3_0_and_needs_its_backup_for_that_once_it_has_finished(tmp_path: Path) -> None:
+    owner = Owner(tmp_path, "3.0", MUTUAL_TLS="on")
     with owner.running(owner.old_code):
         old_order = owner.sell()
     with owner.running(NEW_CODE):
         owner.sell()
         owner.run("orders", "refund", old_order, "--reason", "Torn.")
-        assert UNFINISHED not in owner.run("status")
-        assert "nothing to finish" in owner.run("upgrade", "finish")
+        assert UNFINISHED in owner.run("status")
     with owner.running(owner.old_code):
         assert "Torn." in owner.run("orders", "show", old_order)
         owner.sell()
     backup = tmp_path / "shop.backup"
     with owner.running(NEW_CODE):
-        owner.run("backup", backup)
+        assert FINISHED in owner.run("upgrade", "finish", "--backup", backup)
+        assert UNFINISHED not in owner.run("status")
     with owner.running(owner.old_code, backup):
         owner.sell()
 
 
 @needs_etcd
 @pytest.mark.parametrize("engine", ["etcd"], indirect=True)
-@pytest.mark.parametrize("release", ["1.5", "2.0"])
+@pytest.mark.parametrize("release", ["1.5", "3.0"])
 def test_an_older_shop_keeps_its_keys_in_etcd_beside_new_shops(
     tmp_path: Path, engine: dict[str, str], release: str
 ) -> None:
-    """Release 1.5 did not record which keys are its own. Either shop can then run release 2.0."""
+    """Release 1.5 did not record which keys are its own. Either shop can then run release 3.0."""
     engine |= {"CLUSTER_NODES": "1"}
     owner = Owner(tmp_path, release, **engine)
     with owner.running(owner.old_code):
@@ -204,6 +206,6 @@ def test_an_older_shop_keeps_its_keys_in_etcd_beside_new_shops(
                     last_copy = http.post("/checkout", json=order_body(("Book F", 1))).json()
                 assert last_copy["status"] == "Order Approved"
             assert "Warning" not in output_of(other.data_directory, "reset")
-    with owner.running(owner.old_code if release == "2.0" else code_of("2.0", tmp_path)):
+    with owner.running(owner.old_code if release == "3.0" else code_of("3.0", tmp_path)):
         assert "Torn." in owner.run("orders", "show", old_order)
         owner.sell()

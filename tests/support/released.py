@@ -6,8 +6,8 @@ from pathlib import Path
 from tests.support.needs import skip_without
 
 OLD_COMMIT = "64cdaf7bde316b32b4ca2888f25fa657dab208a9"
-# A shop upgrades node by node only from this release, 2.0.
-PREVIOUS_RELEASE = "dd958343"
+# A shop upgrades node by node only from this release, 3.0.
+PREVIOUS_RELEASE = "4f7d0338"
 NEW_CODE = Path(__file__).parents[2]
 
 

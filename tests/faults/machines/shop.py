@@ -93,9 +93,8 @@ class KubernetesShop:
         assert self._run_upgrade(say) == 0, "the upgrade failed"
         pods = [pod for pod in self._cluster.items("pods") if "deletionTimestamp" not in pod["metadata"]]
         assert {pod["spec"]["containers"][0]["image"].rpartition(":")[2] for pod in pods} == {_CHECKOUT}
-        # The checkout has the release's format level. With a new level, expect "The upgrade is finished".
         finished = self.command("upgrade", "finish", workload="backups")
-        assert "nothing to finish" in finished, finished
+        assert "The upgrade is finished" in finished, finished
 
     def replace_machine(self, worker: str) -> None:
         """Performs the only manual steps of a run, after `worker` has died for good."""

@@ -2,7 +2,7 @@
 
 python -m tests.faults.system --seed 7                            replay one seed, and print its events
 python -m tests.faults.system --seeds 500                         run 500 seeds of random faults
-python -m tests.faults.system --seeds 50 --release 2.0            upgrade from that release and back, at random
+python -m tests.faults.system --seeds 50 --release 3.0            upgrade from that release and back, at random
 python -m tests.faults.system --table                             run the table of lasting faults
 python -m tests.faults.system --table 'raft/disk/*' --list        name some of its cells
 python -m tests.faults.system --cell raft/disk/db_node.all/slow   replay one cell, and print its events

@@ -2,13 +2,12 @@
 
 import asyncio
 
-import pytest
-
+from tests.faults.system.guarantees import until_repaired
 from tests.faults.system.run import simulate
 from tests.faults.system.shop import SimulatedShop
-from tests.faults.system.upgrades import switch
-from tests.faults.system.world.releases import CURRENT, PREVIOUS
-from tests.faults.system.world.system import DATABASE, QUEUE, Setup
+from tests.faults.system.upgrades import stop_and_install
+from tests.faults.system.world.releases import CURRENT, OLD_AT_16
+from tests.faults.system.world.system import QUEUE, Setup
 from utils.db_client.client import Operation
 from utils.pb.billing_pb2 import SetLiveRequest
 from utils.pb.billing_pb2_grpc import BillServiceStub
@@ -36,23 +35,22 @@ async def settings_of(shop: SimulatedShop) -> ShopSettings:
     return stored.decode({entry.key: entry.value for entry in entries})
 
 
-@pytest.mark.parametrize("first", [QUEUE, DATABASE])
-def test_a_shop_that_the_previous_release_returned_to_test_mode_is_live_after_the_upgrade(first: str) -> None:
+def test_a_shop_that_an_old_release_returned_to_test_mode_is_live_after_the_upgrade() -> None:
     async def scenario(shop: SimulatedShop) -> None:
         await store_test_mode(shop)
         await set_live(shop, True, False)
         order = await shop.customers.buy()
         assert not (await shop.customers.look_up(order, from_leader=True)).is_test
 
-        for node in (*shop.clusters[first], *(node for node in shop.nodes if node not in shop.clusters[first])):
-            await switch(shop, [node], CURRENT)
-            await asyncio.sleep(ROUND_S)
+        await stop_and_install(shop, shop.nodes, CURRENT)
+        await until_repaired(shop)
+        await asyncio.sleep(ROUND_S)
 
         settings = await settings_of(shop)
         assert (settings.name, settings.is_live, settings.payment_methods) == ("Moor Books", True, ())
         assert (await shop.customers.look_up(order, from_leader=True)).is_test
 
-    simulate(scenario, Setup(release=PREVIOUS))
+    simulate(scenario, Setup(release=OLD_AT_16))
 
 
 def test_a_shop_accepts_no_test_card_if_going_live_stops_before_the_settings_are_stored() -> None:

@@ -6,11 +6,9 @@ import pytest
 
 from bookstore.backup.cut import download
 from bookstore.cli import upgrade
-from bookstore.operation import advice
 from bookstore.shop.extensions.order_queue import log_format
 from bookstore.shop.rules.changes.personal_data import SetNote, digest
-from order_queue import machine, snapshot_format, upgrade_gate
-from order_queue.witnesses import cross_check
+from order_queue import machine
 from payment.level_follower import POLL_S
 from tests.faults.system import faults, upgrades
 from tests.faults.system.customers import Order
@@ -18,35 +16,27 @@ from tests.faults.system.guarantees import check_guarantees, until_repaired
 from tests.faults.system.operations import LOST_STORE
 from tests.faults.system.run import simulate
 from tests.faults.system.shop import SimulatedShop
-from tests.faults.system.upgrades import erasable_order, erase, switch
+from tests.faults.system.upgrades import erasable_order, erase, stop_and_install, switch
 from tests.faults.system.world.host import Host
 from tests.faults.system.world.loop import current_process
 from tests.faults.system.world.releases import CURRENT, OLD_AT_15, OLD_AT_16, PREVIOUS, Release
 from tests.faults.system.world.system import DATABASE, EXECUTORS, PAYMENT, QUEUE, Setup
 from tests.support.order_queue.words import change_request
-from utils.cluster import upgrades as members
 from utils.pb.backup_pb2 import CaptureStateRequest
 from utils.pb.backup_pb2_grpc import BackupServiceStub
 from utils.pb.change_pb2_grpc import ChangeServiceStub
 from utils.pb.witness_pb2 import AcceptStoreLossRequest
 from utils.pb.witness_pb2_grpc import CrossCheckServiceStub
 from utils.rpc.errors import FailedPrecondition, ServiceError
-from utils.storage.format_levels import FLOOR_LEVEL, LEVELS, NEWEST_LEVEL
+from utils.storage.format_levels import FLOOR_LEVEL, NEWEST_LEVEL, Stored, version_at
 
 COMMAND = "`bookstore upgrade finish`"
-LATER_LEVEL = NEWEST_LEVEL + 1
 
 
 @pytest.fixture
-def later_level(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Gives this checkout a level that the previous release lacks. A note on an order needs it."""
-    monkeypatch.setitem(LEVELS, LATER_LEVEL, {})
-    monkeypatch.setattr(SetNote, "since", LATER_LEVEL)
-    for module in (advice, cross_check, members, upgrade):
-        monkeypatch.setattr(module, "NEWEST_LEVEL", LATER_LEVEL)
-    for stored in (log_format.COMMAND, snapshot_format.SNAPSHOT):
-        monkeypatch.setattr(stored, "version", LATER_LEVEL)
-    monkeypatch.setattr(upgrade_gate.activate, "__defaults__", (LATER_LEVEL,))
+def notes_are_new(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Makes a note on an order need the level that the previous release lacks."""
+    monkeypatch.setattr(SetNote, "since", NEWEST_LEVEL)
 
 
 async def add_note(shop: SimulatedShop, order: Order) -> None:
@@ -75,14 +65,6 @@ async def lose_queue_and_accept(shop: SimulatedShop) -> None:
             node.disk.delete()
     async with shop.stub(CrossCheckServiceStub, QUEUE) as queue:
         await queue.AcceptStoreLoss(AcceptStoreLossRequest(stores=[QUEUE]), timeout=30)
-
-
-async def stop_and_install(shop: SimulatedShop, nodes: list[Host], release: Release) -> None:
-    """Stops all the nodes before it starts any with `release`. Unlike `switch`, it does not wait until they work."""
-    with faults.together(map(faults.dead, nodes)):
-        for node in nodes:
-            shop.install(node, release)
-        await asyncio.sleep(1)
 
 
 async def refusal(shop: SimulatedShop) -> str:
@@ -116,7 +98,6 @@ def test_a_shop_upgrades_node_by_node_while_it_sells_and_goes_back(
             for cluster in shop.raft_clusters:
                 await shop.cluster("snapshot", cluster)
         await erase(shop, order)
-        assert COMMAND not in await shop.status()
         await check_guarantees(shop)
 
     simulate(scenario, Setup(release=PREVIOUS, payment_nodes=payment_nodes))
@@ -127,18 +108,16 @@ def test_a_shop_upgrades_node_by_node_while_it_sells_and_goes_back(
 @pytest.mark.parametrize(("down", "bully"), [(PAYMENT, False), (DATABASE, False), (PAYMENT, True)])
 def test_the_previous_release_finishes_a_cancellation_that_a_participant_has_missed(down: str, bully: bool) -> None:
     async def scenario(shop: SimulatedShop) -> None:
-        await switch(shop, shop.clusters[QUEUE], CURRENT)
+        deciding = [*shop.clusters[EXECUTORS], *shop.clusters[QUEUE]]
+        await switch(shop, deciding, CURRENT)
         order = shop.customers.new_order({"plenty": 1})
         with faults.together(map(faults.dead, shop.clusters[down])):
             shop.customers.add_visitor_with(order)
             await asyncio.sleep(1)
-            with pytest.raises(FailedPrecondition, match="the executors are not upgraded yet"):
-                await shop.customers.cancel(order)
-            await stop_and_install(shop, shop.clusters[EXECUTORS], CURRENT)
             async with shop.within(20, "the order is cancelled"):
                 await shop.customers.cancel(order)
                 await shop.customers.until_served()
-            await stop_and_install(shop, [*shop.clusters[EXECUTORS], *shop.clusters[QUEUE]], PREVIOUS)
+            await stop_and_install(shop, deciding, PREVIOUS)
         await check_guarantees(shop)
         assert [reason.code for reason in (await shop.customers.look_up(order)).reasons] == ["cancelled"]
 
@@ -159,7 +138,7 @@ def test_an_old_shop_reaches_the_floor_although_a_node_is_down(old: Release, pay
         await lead(shop, late)
         assert await journal_version(shop) == 6
         await erase(shop, order)
-        assert COMMAND not in await shop.status()
+        assert COMMAND in await shop.status()
         await check_guarantees(shop)
 
     simulate(scenario, Setup(release=old, payment_nodes=payment_nodes))
@@ -238,27 +217,14 @@ def test_the_floor_hides_no_loss_of_the_queue_and_the_previous_release_still_run
     simulate(scenario, Setup(release=earlier))
 
 
-@pytest.mark.usefixtures("later_level")
-def test_the_previous_release_can_return_until_a_later_level_is_active() -> None:
+@pytest.mark.usefixtures("notes_are_new")
+def test_finishing_needs_every_member_up_and_upgraded() -> None:
     async def scenario(shop: SimulatedShop) -> None:
         order = await shop.customers.buy()
         await switch(shop, shop.nodes, CURRENT)
         with pytest.raises(FailedPrecondition, match=COMMAND):
             await add_note(shop, order)
         assert COMMAND in await shop.status()
-        for cluster in shop.raft_clusters:
-            await shop.cluster("snapshot", cluster)
-        await switch(shop, shop.nodes, PREVIOUS)
-        await check_guarantees(shop)
-
-    simulate(scenario, Setup(release=PREVIOUS))
-
-
-@pytest.mark.usefixtures("later_level")
-def test_finishing_needs_every_member_up_and_upgraded() -> None:
-    async def scenario(shop: SimulatedShop) -> None:
-        order = await shop.customers.buy()
-        await switch(shop, shop.nodes, CURRENT)
         followers = sorted((shop.followers(cluster)[0] for cluster in shop.clusters), key=str)
         with faults.together(map(faults.dead, followers)):
             assert sorted((await refusal(shop)).split("; ")) == [f"{node} does not respond" for node in followers]
@@ -269,32 +235,32 @@ def test_finishing_needs_every_member_up_and_upgraded() -> None:
         assert await refusal(shop) == "db-node4 runs an earlier release"
         await switch(shop, [added], CURRENT)
         assert await upgrade.needs_finishing(shop.addresses(QUEUE))
-        await upgrade.finish(shop.addresses(QUEUE))
+        await upgrades.finish(shop)
         await add_note(shop, order)
         assert COMMAND not in await shop.status()
+        await shop.customers.buy()
+        await check_guarantees(shop)
 
     simulate(scenario, Setup(release=PREVIOUS, payment_nodes=3))
 
 
 # Not in CI: it simulates a whole shop for seconds, for a rare condition.
 @pytest.mark.slow
-@pytest.mark.usefixtures("later_level")
 def test_an_upgrade_stays_finished_if_the_queue_is_lost_immediately() -> None:
     async def scenario(shop: SimulatedShop) -> None:
         await shop.customers.buy()
         await switch(shop, shop.nodes, CURRENT)
-        await upgrade.finish(shop.addresses(QUEUE))
+        await upgrades.finish(shop)
         await lose_queue_and_accept(shop)
-        assert await shop.format_level() == LATER_LEVEL
+        assert await shop.format_level() == NEWEST_LEVEL
 
     simulate(scenario, Setup(release=PREVIOUS))
 
 
-@pytest.mark.usefixtures("later_level")
 @pytest.mark.parametrize("recovery", ["on", "off"])
 def test_a_new_shop_starts_finished(recovery: str) -> None:
     async def scenario(shop: SimulatedShop) -> None:
-        assert await shop.format_level() == LATER_LEVEL
-        assert await journal_version(shop) == 6
+        assert await shop.format_level() == NEWEST_LEVEL
+        assert await journal_version(shop) == version_at(NEWEST_LEVEL, Stored.PAYMENT_JOURNAL)
 
     simulate(scenario, Setup(environment={"RAFT_RECOVERY": recovery}))

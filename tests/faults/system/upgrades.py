@@ -1,4 +1,7 @@
-"""Runs the previous release beside this checkout, with random upgrades, downgrades and crashes."""
+"""Runs the previous release beside this checkout, with random upgrades, downgrades and crashes.
+
+Half of the runs end by returning to that release. The others finish the upgrade, and meet further faults.
+"""
 
 import asyncio
 import contextlib
@@ -20,10 +23,10 @@ from tests.faults.system.world.releases import CURRENT, Release
 from tests.faults.system.world.system import QUEUE, Setup
 from utils.pb.change_pb2 import ChangeOrderRequest
 from utils.pb.change_pb2_grpc import ChangeServiceStub
-from utils.rpc.errors import ResourceExhausted, ServiceError
-from utils.runtime.retries import retry
+from utils.rpc.errors import ServiceError
 
 _STEPS: Final = 5
+_FAULTS_AFTER_FINISH: Final = 3
 _IMPORT_BYTES: Final = 200_000
 
 
@@ -57,6 +60,19 @@ async def switch(shop: SimulatedShop, nodes: Iterable[Host], release: Release) -
     await until_repaired(shop)
 
 
+async def stop_and_install(shop: SimulatedShop, nodes: list[Host], release: Release) -> None:
+    """Stops all the nodes before it starts any with `release`. Unlike `switch`, it does not wait until they work."""
+    with faults.together(map(faults.dead, nodes)):
+        for node in nodes:
+            shop.install(node, release)
+        await asyncio.sleep(1)
+
+
+async def finish(shop: SimulatedShop) -> None:
+    await upgrade.finish(shop.addresses(QUEUE))
+    shop.has_finished_upgrade = True
+
+
 async def erase(shop: SimulatedShop, order: Order) -> None:
     """Uses the feature of level 16."""
     request = ChangeOrderRequest(order_id=order.order_id, change='{"type": "erase_all"}', operator="owner")
@@ -82,19 +98,22 @@ async def _play(shop: SimulatedShop, *, imports: bool) -> None:
             await erase(shop, await erasable_order(shop))
         if imports:
             await _import_books(shop)
-        fault = _crash if rng.random() < 0.6 else rng.choice(aimed.possible_in(shop))
-        await fault(shop)
-        await until_repaired(shop)
+        await _survive_a_fault(shop)
     if rng.random() < 0.5:
         await switch(shop, shop.nodes, earlier)
     else:
         await switch(shop, shop.nodes, CURRENT)
-        await upgrade.finish(shop.addresses(QUEUE))
-        shop.has_finished_upgrade = True
-        order = await erasable_order(shop)
-        # A full queue refuses changes too.
-        await retry(lambda: erase(shop, order), on=ResourceExhausted, within_s=RECOVERY_S_MAX)
+        await finish(shop)
+        # The clusters change their formats one after another, and then have logs with both.
+        for _ in range(_FAULTS_AFTER_FINISH):
+            await _survive_a_fault(shop)
     await check_guarantees(shop)
+
+
+async def _survive_a_fault(shop: SimulatedShop) -> None:
+    fault = _crash if shop.rng.random() < 0.6 else shop.rng.choice(aimed.possible_in(shop))
+    await fault(shop)
+    await until_repaired(shop)
 
 
 async def _import_books(shop: SimulatedShop) -> None:

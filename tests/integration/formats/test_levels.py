@@ -12,7 +12,8 @@
 The other formats are the same at every level. With the first change to one, make its writer call `require_active`, and
 allow its service `GetActiveLevel` in utils/identity/permissions.py.
 
-After a release, record its log, and change PREVIOUS_RELEASE in tests/support/released.py.
+After a release, record its log, and change PREVIOUS_RELEASE in tests/support/released.py and PREVIOUS in
+tests/faults/system/world/releases.py.
 """
 
 from types import SimpleNamespace

@@ -123,7 +123,7 @@ async def cluster(tmp_path: Path) -> AsyncIterator[MixedCluster]:
 async def test_a_rolling_upgrade_and_its_rollback_commit_with_every_leader_and_lose_no_acknowledged_write(
     cluster: MixedCluster, tmp_path_factory: pytest.TempPathFactory
 ) -> None:
-    packages = ("order_queue", "shop_rules", "utils")
+    packages = ("order_queue", "bookstore", "utils")
     old_code = released_code(tmp_path_factory.mktemp("old_code"), *packages, commit=PREVIOUS_RELEASE)
     first, second, third = NODE_IDS
     for node_id in NODE_IDS:

@@ -4,13 +4,10 @@ import contextlib
 from collections.abc import AsyncIterator
 from pathlib import Path
 
-import pytest
-
 from bookstore.launcher.ports import reserve_ports
 from bookstore.operation.in_doubt import orders_in_doubt
 from examples.loyalty import SCHEMA, Earned, Points
 from tests.support.two_phase_commit.builders import attempt, commit, order_id, transaction
-from utils.rpc.server import RpcServer
 from utils.two_phase_commit.io.in_doubt import Age, Ages
 from utils.two_phase_commit.io.journal import Journal, JournalledParticipant
 from utils.two_phase_commit.io.process import ParticipantConfig, start_participant
@@ -30,14 +27,6 @@ async def loyalty(folder: Path) -> AsyncIterator[tuple[JournalledParticipant[Ear
         yield participant, f"127.0.0.1:{server.port}"
 
 
-@pytest.fixture
-async def old_release() -> AsyncIterator[str]:
-    server = RpcServer("127.0.0.1:0", node_id="old")
-    await server.start()
-    yield f"127.0.0.1:{server.port}"
-    await server.stop(grace_s=0)
-
-
 async def test_an_added_participant_lists_its_undecided_votes_after_a_restart(tmp_path: Path) -> None:
     async with loyalty(tmp_path) as (participant, _):
         await participant.prepare([transaction(attempt(order=1)), transaction(attempt(3, epoch=2, order=2))], 0)
@@ -49,19 +38,11 @@ async def test_an_added_participant_lists_its_undecided_votes_after_a_restart(tm
     assert (order.holds["points"], order.is_age_lower_bound, report.unknown) == (25, True, {})
 
 
-async def test_each_participant_that_cannot_list_its_orders_is_named(old_release: str) -> None:
+async def test_each_participant_that_cannot_list_its_orders_is_named() -> None:
     down = f"127.0.0.1:{reserve_ports(1)[0]}"
-    report = await orders_in_doubt({"payment": [down], "database": [down, old_release], "quota": []})
+    report = await orders_in_doubt({"payment": [down], "quota": []})
     assert "did not respond" in report.unknown["payment"]
-    assert "2.0" in report.unknown["database"]
     assert "address" in report.unknown["quota"]
-
-
-async def test_an_old_follower_does_not_hide_an_upgraded_leader(tmp_path: Path, old_release: str) -> None:
-    async with loyalty(tmp_path) as (participant, address):
-        await participant.prepare([transaction(attempt())], 0)
-        report = await orders_in_doubt({"cluster": [old_release, address]})
-    assert ([order.order_id for order in report.orders], report.unknown) == ([order_id(1)], {})
 
 
 def test_an_age_is_a_lower_bound_unless_the_process_was_watching_when_it_voted() -> None:

@@ -9,9 +9,8 @@ import pytest
 from tests.unit.rpc.memory_network import SILENT, Host, MemoryNetwork
 from utils.clocks.vector_clock import VectorClock
 from utils.pb import verification_pb2 as pb
-from utils.pb.multiplex_pb2 import CallBatch
 from utils.pb.verification_pb2_grpc import VerificationPeerStub
-from utils.rpc import errors, server
+from utils.rpc import errors
 from utils.rpc.channel import Channel
 from utils.rpc.stream import PING_INTERVAL_S, UNACKNOWLEDGED_MAX
 from utils.verification import wire
@@ -106,26 +105,9 @@ async def test_one_message_acknowledges_all_calls_of_the_delay(services: Service
 
 
 async def test_a_caller_that_asks_for_no_delay_gets_none(services: Services) -> None:
-    """Release 2.0 is such a caller. It holds notifications back while a call is in flight."""
     began_at = now()
     await services.stub(delay_s=0).Notify(request(0), timeout=1)
     assert now() - began_at == pytest.approx(ROUND_TRIP_S)
-
-
-async def test_a_peer_that_ignores_the_delay_gets_each_notification_once(
-    services: Services, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """Release 2.0 is such a peer."""
-    handle = server._StreamCalls._handle
-
-    def handle_without_delay(calls: server._StreamCalls, batch: CallBatch) -> None:
-        for call in batch.calls:
-            call.ClearField("acknowledgement_delay_ms")
-        handle(calls, batch)
-
-    monkeypatch.setattr(server._StreamCalls, "_handle", handle_without_delay)
-    assert await services.notify_often(10, every_s=0.01) < ROUND_TRIP_S
-    assert services.network.called == ["Notify"] * 10
 
 
 async def test_a_response_with_news_and_an_error_do_not_wait(services: Services) -> None:
