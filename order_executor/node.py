@@ -12,6 +12,7 @@ from order_executor.consensus_election import ConsensusElection
 from order_executor.executor import Executor
 from order_executor.extension import Extension, Neighbours
 from order_executor.failing_steps import FailingSteps
+from order_executor.gated_election import GatedElection
 from order_executor.leader_epoch import LeaderEpoch
 from order_executor.level_relay import LevelRelay
 from order_executor.ports import Election
@@ -84,7 +85,12 @@ class ExecutorNode(Service):
             **{name: connect([address]) for name, address in others.items()},
         }
         self._channels = (queue, *participants.values())
-        self.election, self._member = _elect(config, participants[DATABASE], self._server)
+        ungated, self._member = _elect(config, participants[DATABASE], self._server)
+        # The gate's check calls the witness, so the witness alone must not wait for the gate.
+        witness = ExecutorWitness(ungated, config.election, participants[PAYMENT], tuple(participants))
+        has_witnesses = config.recovery == "on"
+        self._gate = gate_of_store(queue, ORDER_EXECUTOR, self._is_log_empty) if has_witnesses else None
+        self.election = GatedElection(ungated, self._gate)
         clients = {
             name: ParticipantClient(channel, timeout_s=OPERATION_TIMEOUT_S, name=name)
             for name, channel in participants.items()
@@ -93,7 +99,6 @@ class ExecutorNode(Service):
             queue=queue, participants=clients, payment_nodes=config.payment_nodes, origin=self._links.origin
         )
         failing = FailingSteps()
-        self._gate = gate_of_store(queue, ORDER_EXECUTOR) if config.recovery == "on" else None
         queue_client = OrderQueueClient(queue, config.node_id, self._gate, why_refused=self._extension.why_refused)
         new_epoch = partial(
             LeaderEpoch,
@@ -109,10 +114,13 @@ class ExecutorNode(Service):
         metrics.watch("bookstore.orders.in_flight", lambda: self.executor.orders_in_flight)
         self._member.add_to(self._server)
         add_servicers(self._server, MemberServicer(self._member), LevelRelay(queue, config.payment_nodes))
-        servicer = ExecutorServicer(self.election, self.executor, ArchiveServiceStub(queue))
-        witness = ExecutorWitness(self.election, config.election, participants[PAYMENT], tuple(participants))
+        servicer = ExecutorServicer(self.election, self.executor, ArchiveServiceStub(queue), self.election.confirm_log)
         add_servicers(self._server, servicer, witness, StuckOrderServicer(self.election, self.executor))
         BackupServicer(servicer.capture).add_to(self._server)
+
+    def _is_log_empty(self) -> bool:
+        decisions = self.election.decisions
+        return not decisions.retained_count and not decisions.evicted_count
 
     async def _start_parts(self, stack: contextlib.AsyncExitStack) -> None:
         """Raises LogDamagedError, and RuntimeError if the port is in use."""

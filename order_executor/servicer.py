@@ -1,6 +1,7 @@
 """The executors' gRPC services."""
 
 import io
+from collections.abc import Awaitable, Callable
 from functools import partial
 
 from order_executor.commits import list_commits
@@ -25,24 +26,32 @@ ATTEMPTS_MAX = 1_024
 
 
 class ExecutorServicer(CoordinatorServiceServicer, OrderExecutorServiceServicer, StoryServiceServicer):
-    def __init__(self, election: Election, executor: Executor, archive: ArchiveServiceStub) -> None:
+    def __init__(
+        self,
+        election: Election,
+        executor: Executor,
+        archive: ArchiveServiceStub,
+        confirm_log: Callable[[], Awaitable[None]] | None = None,
+    ) -> None:
+        """`confirm_log` raises ServiceError if the decision log may have lost data."""
+        self._confirm_log = confirm_log
         self._archive = archive
         self._election = election
         self._executor = executor
 
     async def Resolve(self, request: pb.ResolveRequest, context: CallContext) -> pb.ResolveResponse:
-        """Responds to a participant that voted but does not know the decision. Raises InvalidArgument or NotLeader."""
+        """Responds to a participant that voted but does not know the decision. Raises ServiceError."""
         if len(request.attempts) > ATTEMPTS_MAX:
             raise InvalidArgument(f"a request must have at most {ATTEMPTS_MAX} attempts")
         attempts = [convert.attempt_from_proto(message) for message in request.attempts]
-        self._check_leads()
+        await self._check_log_is_complete()
         record_received(request.participant, attempts)
         resolutions = [self._executor.resolve(attempt) for attempt in attempts]
         record_sent(request.participant, resolutions)
         return pb.ResolveResponse(resolutions=map(convert.resolution_to_proto, resolutions))
 
     async def ListCommits(self, request: pb.ListCommitsRequest, context: CallContext) -> pb.ListCommitsResponse:
-        self._check_leads()
+        await self._check_log_is_complete()
         return await list_commits(self._archive, self._election, convert.position_from_proto(request.after))
 
     async def GetExecutorStatus(
@@ -83,6 +92,12 @@ class ExecutorServicer(CoordinatorServiceServicer, OrderExecutorServiceServicer,
         data = self._election.decisions.snapshot()
         # Nothing refers to the indexes of the decision log, so a restored log can begin anywhere.
         return Capture(lambda: io.BytesIO(data), index=1, term=epoch)
+
+    async def _check_log_is_complete(self) -> None:
+        """A participant takes a missing decision for an abort, so a log that has lost data must not respond."""
+        if self._confirm_log is not None:
+            await self._confirm_log()
+        self._check_leads()
 
     def _check_leads(self) -> None:
         """Raises NotLeader unless this node is the leader and has caught up on all decisions."""

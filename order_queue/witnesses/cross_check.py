@@ -190,6 +190,7 @@ class CrossCheck:
             marks.is_behind &= request.approved.position > accepted.get(store, 0)
         if ORDER_EXECUTOR in heard:
             heard[ORDER_EXECUTOR].is_behind |= heard[ORDER_EXECUTOR].epoch < request.epoch
+            heard[ORDER_EXECUTOR].is_behind |= await self._has_log_lost_a_commit(heard)
         return heard, sorted(unreachable)
 
     async def store(
@@ -231,9 +232,9 @@ class CrossCheck:
 
     def _marks_request(self, *, with_all_orders: bool) -> pb.GetMarksRequest:
         request = pb.GetMarksRequest(epoch=self.claims.epoch, captured_ids=self.captured_ids[-1:])
-        if with_all_orders:
-            request.pending_ids.extend(record.order_id for record in self.machine.queue.first_pending(_PENDING_MAX))
-        else:
+        pending = self.machine.queue.first_pending(_PENDING_MAX if with_all_orders else _NEWEST_ORDERS)
+        request.pending_ids.extend(record.order_id for record in pending)
+        if not with_all_orders:
             request.orders_max = _NEWEST_ORDERS
         if (sale := self.machine.last_sale) is not None:
             request.approved.order_id = sale.order_id
@@ -241,6 +242,22 @@ class CrossCheck:
             if sale.is_captured:
                 request.captured_ids.append(sale.order_id)
         return request
+
+    async def _has_log_lost_a_commit(self, heard: Heard) -> bool:
+        """Whether a participant has committed a pending order that the decision log lacks.
+
+        The executors may have decided it just after they listed their orders, so they are asked again for that order.
+        """
+        order = rules.unlisted_commit(heard, self.machine)
+        if order is None:
+            return False
+        request = pb.GetMarksRequest(approved=order, orders_max=1)
+        try:
+            marks: pb.Marks = await self.stubs[ORDER_EXECUTOR].GetMarks(request, timeout=WITNESS_TIMEOUT_S)
+        except ServiceError:
+            # Their next leader waits for a round of its own.
+            return False
+        return marks.is_behind
 
     async def _ask_witnesses(self, request: pb.GetMarksRequest) -> tuple[dict[str, pb.Marks], list[str]]:
         heard: dict[str, pb.Marks] = {}

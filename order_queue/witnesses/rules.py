@@ -13,7 +13,7 @@ from order_queue.machine import QueueMachine
 from utils.cluster.witnesses import KEY, NAMES, POSTGRES
 from utils.domain.order_number import order_number
 from utils.domain.shop_identity import ShopIdentity
-from utils.identity.permissions import DB_NODE, ORDER_EXECUTOR, ORDER_QUEUE
+from utils.identity.permissions import DB_NODE, ORDER_EXECUTOR, ORDER_QUEUE, PAYMENT
 from utils.pb.witness_pb2 import Finding, KnownOrder, Marks
 
 # The marks of the stores that have responded, by store.
@@ -71,6 +71,14 @@ def lacks(queue: QueueMachine, order: KnownOrder) -> bool:
         return not (queue.is_pending(order.order_id) or queue.has_completed(order.order_id))
     record = queue.record(order.order_id)
     return not queue.is_evicted(order.order_id) if record is None else record.changed_index < order.changed_index
+
+
+def unlisted_commit(heard: Heard, queue: QueueMachine) -> KnownOrder | None:
+    """Returns the oldest pending order that a participant has committed, and that the executors have not listed."""
+    listed = {order.order_id for order in heard[ORDER_EXECUTOR].orders}
+    known = [order for store in (DB_NODE, PAYMENT) if store in heard for order in heard[store].orders]
+    unlisted = [it for it in known if it.is_committed and it.order_id not in listed and queue.is_pending(it.order_id)]
+    return min(unlisted, key=lambda order: order.position, default=None)
 
 
 def find(heard: Heard, queue: QueueMachine, last_applied: int) -> list[Finding]:

@@ -18,7 +18,7 @@ from utils.cluster.witnesses import ACCEPTABLE, KEY, POSTGRES, names
 from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord
 from utils.identity import spiffe
-from utils.identity.permissions import DB_NODE, ORCHESTRATOR, ORDER_EXECUTOR, ORDER_QUEUE
+from utils.identity.permissions import DB_NODE, ORCHESTRATOR, ORDER_EXECUTOR, ORDER_QUEUE, PAYMENT
 from utils.observe.logging import get_logger
 from utils.pb import witness_pb2 as pb, witness_pb2_grpc
 from utils.raft.io.service_errors import raft_errors
@@ -159,6 +159,8 @@ class CrossCheckServicer(witness_pb2_grpc.CrossCheckServiceServicer):
         unheard = verdict.unreachable or [store for store in self._check.stubs if store not in heard]
         if unheard:
             raise FailedPrecondition(f"{names(unheard)} must run in this version, so that no number is used twice")
+        if ORDER_EXECUTOR in stores and PAYMENT not in heard and self._interrupted(heard):
+            raise FailedPrecondition("the payment service must run, so that no order that it has charged is rejected")
         if KEY in stores and not self._check.key:
             raise FailedPrecondition("the orchestrator must run, because the shop adopts its key")
 

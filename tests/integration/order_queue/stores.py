@@ -22,7 +22,7 @@ from tests.support.order_queue.in_memory import Context, MemoryQueue
 from utils.cluster.witnesses import GatedNode
 from utils.domain.order import PaymentMethod
 from utils.pb import witness_pb2 as pb
-from utils.rpc.errors import ServiceError, Unavailable
+from utils.rpc.errors import ServiceError
 from utils.two_phase_commit.actions import OrderDecision
 from utils.two_phase_commit.decision_log import DecisionLog, RecordDecision
 from utils.two_phase_commit.messages import Attempt, Decision
@@ -57,7 +57,7 @@ class Stores:
         else:
             kept, self.decisions = [], DecisionLog()
             node = FakeConsensus(self.decisions)
-            payment = mock.Mock(**{"unary_unary.return_value": mock.AsyncMock(side_effect=Unavailable("down"))})
+            payment = mock.Mock(**{"unary_unary.return_value": mock.AsyncMock(return_value=pb.Marks())})
             election = ConsensusElection(node, self.decisions)  # type: ignore[arg-type]
             self.witnesses[store] = ExecutorWitness(election, "raft", payment, ("database",))
         for command in kept:

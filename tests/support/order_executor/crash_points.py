@@ -137,7 +137,8 @@ class _CrashingQueue:
 
 def install(node: ExecutorNode, trap: Trap) -> None:
     """Wraps the executor's ports, so that the trap can crash the executor when a call reaches the crash point."""
-    node.election.record = _crashing_record(node.election, trap)
+    ungated = node.election._election
+    ungated.record = _crashing_record(ungated, trap)
     neighbours = cast("partial[LeaderEpoch]", node.executor._new_epoch).keywords
     neighbours["queue"] = _CrashingQueue(neighbours["queue"], trap)
     neighbours["participants"] = {
