@@ -1,19 +1,19 @@
 """The database's replicated state machine, and the commands in its log."""
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from itertools import chain, islice, starmap
 from typing import assert_never
 
 import msgspec
 
-from db_node import snapshot_parts
+from db_node import snapshot_parts, stock_history
 from db_node.change_history import ChangeHistory
 from db_node.keyspace import Keyspace
 from db_node.remembered_requests import LastRequest, RememberedRequests, RequestId
 from db_node.values import LoggedOperation, Quantities, Refusal, RefusalReason, StoredValue, Value, WriteResult
 from utils.clocks.history import DATABASE, EventHistory, PackedClock, append_event, unpack_clock
-from utils.domain.movements import MovementCause, StockHistory
-from utils.domain.order_ids import OrderIds
+from utils.domain.movements import MovementCause
+from utils.domain.order_ids import OrderIds, order_ids_in
 from utils.storage.formats import Format
 from utils.two_phase_commit.actions import OrderDecision
 from utils.two_phase_commit.decision_log import Command as DecisionCommand
@@ -185,33 +185,42 @@ class DatabaseMachine:
         return encode_state
 
     def restore(self, snapshot: bytes) -> None:
-        is_packed = snapshot[:1] in (_IN_PARTS, _WITH_HISTORIES)
-        parts = snapshot_parts.unpack(snapshot[:1], snapshot) if is_packed else iter([snapshot])
-        state = SNAPSHOT.decode(next(parts))
+        state, parts = _decode_snapshot(snapshot)
         # The snapshot has a known format, so the old keys can go. A full node has no room for both sets.
         self._load(_State({}, {}, {}, 0))
         for part in parts:
-            state.stored.update(_PART.decode(part))
+            state.stored.update(part)
         self._load(state)
         self.changes = ChangeHistory(is_complete=False)
+
+    def check_snapshot(self, snapshot: bytes) -> None:
+        state, parts = _decode_snapshot(snapshot)
+        DatabaseMachine(state)
+        for part in chain([state.stored], parts):
+            for stored in part.values():
+                stock_history.unpack(stored.history)
 
     def apply(self, index: int, command: bytes) -> Result:
         result = self._apply(COMMAND.decode(command))
         self.changes.record(index, self.keyspace.take_changed())
         return result
 
-    def dry_run(self, entry: bytes) -> None:
-        """Applies a Prepare, Decide or Restock to a scratch copy of the state, and raises whatever `apply` raises."""
-        command = COMMAND.decode(entry)
-        records = {order_id: record for order_id in _order_ids(command) if (record := self.records.get(order_id))}
-        copy = DatabaseMachine(_State({}, {}, records, self.records.finished_below))
+    def dry_run(self, command: bytes) -> None:
+        """Implements utils.raft.state_machine.Checked. The copy has the orders that the command names, and all keys."""
+        order_ids = order_ids_in(command)
+        records = {order_id: record for order_id in order_ids if (record := self.records.get(order_id))}
+        written: dict[str, StoredValue] = {}
+        copy = DatabaseMachine(_State(written, {}, records, self.records.finished_below, self.executors.epoch))
+        copy.executors.decisions = self.executors.decisions.copy_with(order_ids)
         copy.keyspace.overlay(self.keyspace)
-        copy._apply(command)
-        if isinstance(command, Prepare):
-            # An abort can enter the log before this command is applied, and its own dry run then finds no hold.
-            for record in records.values():
-                if record.work is not None:
-                    copy.keyspace.release(record.attempt, record.work)
+        copy.apply(1, command)
+        # An abort can enter the log before this command is applied, and its own dry run then finds no hold.
+        for record in records.values():
+            if record.work is not None:
+                copy.keyspace.release(record.attempt, record.work)
+        # Only what the command has written is read back.
+        copy.keyspace.stored = written
+        self.check_snapshot(copy.snapshot())
 
     def _apply(self, command: Command) -> Result:
         match command:
@@ -297,20 +306,15 @@ class DatabaseMachine:
         self._highest_epoch = max([self._highest_epoch, *(attempt.epoch for attempt in attempts)])
 
 
-def _order_ids(command: Command) -> list[str]:
-    match command:
-        case Prepare(orders):
-            return [order.attempt.order_id for order in orders]
-        case Decide(decisions):
-            return [decision.attempt.order_id for decision in decisions]
-        case Restock(order_id):
-            return [order_id]
-    return []
+def _decode_snapshot(snapshot: bytes) -> tuple[_State, Iterator[dict[str, StoredValue]]]:
+    """Returns the state with its first batch of keys, and the other batches, which are decoded one at a time."""
+    is_packed = snapshot[:1] in (_IN_PARTS, _WITH_HISTORIES)
+    parts = snapshot_parts.unpack(snapshot[:1], snapshot) if is_packed else iter([snapshot])
+    return SNAPSHOT.decode(next(parts)), map(_PART.decode, parts)
 
 
 def _comparable_key(key: str, stored: StoredValue) -> object:
-    history = msgspec.msgpack.decode(stored.history, type=StockHistory) if stored.history else None
-    return key, stored.value, stored.version, history
+    return key, stored.value, stored.version, stock_history.unpack(stored.history)
 
 
 def _comparable_request(client_id: str, last: LastRequest) -> object:

@@ -38,6 +38,12 @@ COPIES_MAX = 2**63 - 1
 _UNWRITTEN = StoredValue(0, 0)
 
 
+class _Overlay(ChainMap[str, StoredValue]):
+    def __len__(self) -> int:
+        """Leaves out the new keys, because ChainMap would visit every key to count them."""
+        return len(self.maps[-1])
+
+
 class Keyspace:
     """The key-value store, which is also a two-phase commit ResourceManager. Reserves only copies that are free."""
 
@@ -63,7 +69,7 @@ class Keyspace:
 
     def overlay(self, original: "Keyspace") -> None:
         """Makes this empty keyspace a scratch copy of `original`. It reads that one's keys, but writes only its own."""
-        self.stored = cast("dict[str, StoredValue]", ChainMap({}, original.stored))
+        self.stored = cast("dict[str, StoredValue]", _Overlay(self.stored, original.stored))
         self._reserved = original._reserved.copy()  # noqa: SLF001 - of the same class
 
     def hold(self, attempt: Attempt, work: Quantities) -> HoldResult:

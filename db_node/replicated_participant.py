@@ -6,7 +6,7 @@ from collections.abc import Iterable, Sequence
 from db_node.database_machine import Command, DatabaseMachine, OrderedCopies, Prepare, Restock, encode
 from db_node.values import Quantities, Refusal, RefusalReason
 from db_node.witness import precedes_accepted_loss
-from utils.clocks.history import DATABASE, EventHistory
+from utils.clocks.history import EventHistory
 from utils.db_client.keys import stock_key
 from utils.domain.order import PricedItem
 from utils.observe.logging import get_logger
@@ -24,7 +24,7 @@ class ReplicatedParticipant(ReplicatedRecords[Quantities], StockParticipant):
     """A LocalParticipant (utils.two_phase_commit.io.participant_service)."""
 
     def __init__(self, node: Consensus, machine: DatabaseMachine) -> None:
-        super().__init__(node, DATABASE)
+        super().__init__(node)
         self._machine = machine
 
     @property
@@ -33,7 +33,7 @@ class ReplicatedParticipant(ReplicatedRecords[Quantities], StockParticipant):
 
     async def prepare(self, transactions: Sequence[Transaction], finished_below: int) -> Sequence[Vote]:
         orders = tuple(OrderedCopies(one.attempt, one.position, _copies(one.items), one.clock) for one in transactions)
-        votes: Sequence[Vote] = await self._try_and_propose(Prepare(orders, finished_below))
+        votes: Sequence[Vote] = await self._propose(Prepare(orders, finished_below))
         return votes
 
     async def compensate(self, compensation: Compensation) -> Compensated:
@@ -41,7 +41,7 @@ class ReplicatedParticipant(ReplicatedRecords[Quantities], StockParticipant):
         restock = Restock(
             compensation.order_id, compensation.position, quantities, compensation.clock, compensation.refund_id
         )
-        result: EventHistory | Refusal = await self._try_and_propose(restock)
+        result: EventHistory | Refusal = await self._propose(restock)
         if not isinstance(result, Refusal):
             return Compensated(history=result)
         is_unknown = result.reason in (RefusalReason.NOT_COMMITTED, RefusalReason.KEY_UNKNOWN)
@@ -65,9 +65,6 @@ class ReplicatedParticipant(ReplicatedRecords[Quantities], StockParticipant):
 
     def _encode(self, command: Command) -> bytes:
         return encode(command)
-
-    def _dry_run(self, entry: bytes) -> None:
-        self._machine.dry_run(entry)
 
 
 def _copies(items: Iterable[PricedItem]) -> Quantities:

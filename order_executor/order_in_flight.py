@@ -8,7 +8,7 @@ from order_executor.order_clock import OrderClock
 from utils.domain.order import QueuedOrder
 from utils.two_phase_commit.actions import Action, Propose
 from utils.two_phase_commit.coordinator import Coordinator
-from utils.two_phase_commit.decision_log import RecordDecision, dry_run
+from utils.two_phase_commit.decision_log import DecisionLog, RecordDecision, encode
 from utils.two_phase_commit.messages import Attempt, Transaction
 
 _P = ParamSpec("_P")
@@ -45,8 +45,9 @@ class OrderInFlight:
             actions = method(*arguments, **options)
             for action in actions:
                 if isinstance(action, Propose):
-                    # This is the last moment at which the attempt can still be abandoned.
-                    dry_run(RecordDecision(action.decision))
+                    # The log will refuse a decision that meets a bug, but a proposed one can never be abandoned. Only
+                    # if the bug shows now can the order give up its holds.
+                    DecisionLog().dry_run(encode([RecordDecision(action.decision)]))
         except Exception:
             vars(self.coordinator).update(before)
             raise

@@ -21,7 +21,7 @@ from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import FailedPrecondition
 from utils.two_phase_commit.actions import OrderDecision
 from utils.two_phase_commit.convert import position_from_proto
-from utils.two_phase_commit.decision_log import RecordDecision, dry_run
+from utils.two_phase_commit.decision_log import RecordDecision
 from utils.two_phase_commit.messages import Attempt
 from utils.wire.convert import order_id_from_proto, packed_clock_from_proto
 
@@ -77,7 +77,6 @@ class StuckOrderServicer(stuck_order_pb2_grpc.StuckOrderServiceServicer):
             attempt, position, commit=False, reasons=(CANCELLED,), participants=tuple(leading.participants)
         )
         command = RecordDecision(clock.cancel(rejection))
-        dry_run(command)
         (recorded,) = await self._election.record([command], epoch=leading.epoch)
         if recorded is None:
             # The order has completed since the queue looked at it, and its decision is garbage-collected.

@@ -12,23 +12,28 @@ import msgspec
 from msgspec.structs import replace
 
 from order_queue import log_format, queue_commands as commands, snapshot_format
+from order_queue.completed.record_pages import opened
 from order_queue.completed.retention import RetainedOrders
 from order_queue.memory import DEFAULT_MIB, MIB, MemoryUse
 from order_queue.queue_core import QueueCore
 from order_queue.snapshot_format import SNAPSHOT, CapturedState, QueueState
+from utils.domain.order_ids import order_ids_in
 from utils.domain.order_record import OrderRecord
 from utils.domain.order_result import OrderState
 from utils.extensions import WRITTEN_WITH_SHOP
 from utils.storage.format_levels import FIRST_LEVEL, FLOOR_LEVEL
-from utils.storage.formats import ForeignFormatError
+from utils.storage.formats import ForeignFormatError, Format
 
 # A state within both limits, about 2,000 orders, takes only milliseconds to encode as a flat snapshot.
 _FLAT_PAGES_MAX: Final = 100
 _FLAT_PEAK_BYTES_MAX: Final = 16 * MIB
+_ABOVE_ALL_INDEXES: Final = 2**53
 
 
 class QueueMachine(RetainedOrders):
     """A queue node's whole replicated state. Raft sees it as a `StateMachine`, and `queue` as its `CompletedOrders`."""
+
+    state_format: Format[Any] = SNAPSHOT
 
     def __init__(self, *, ageing: int = 0, memory_mib: int = DEFAULT_MIB) -> None:
         super().__init__()
@@ -45,6 +50,8 @@ class QueueMachine(RetainedOrders):
         self.last_command: int | None = 0
         # Whether that command only activated a format level.
         self.is_activation_last = False
+        # The hashes of the latest snapshot's pages. Most of them recur in the next one, and need no second check.
+        self._checked_pages: set[int] = set()
 
     def apply(self, index: int, command: bytes) -> object:
         decoded, version = self._decode(command)
@@ -54,23 +61,34 @@ class QueueMachine(RetainedOrders):
         self.is_activation_last = isinstance(decoded, commands.Activate)
         return self._execute(self.last_command, decoded)
 
-    def dry_run(self, command: bytes, records: Sequence[OrderRecord] = ()) -> object:
-        """Applies a command to a scratch copy of the state that has only these orders, and raises what `apply` raises.
-
-        `records` are the orders that the command completes or changes.
-        """
+    def dry_run(self, command: bytes) -> None:
+        """Implements utils.raft.state_machine.Checked. The copy has the orders that the command names."""
+        order_ids = order_ids_in(command)
         copy = self._copy_without_orders()
-        copy.queue.restore(record for record in records if not record.ended_index)
-        index = self.last_command or 0
-        for record in records:
-            index = max(index, record.position, record.changed_index)
-            if record.ended_index:
+        copy.queue.restore(filter(None, map(self.queue.pending_record, order_ids)))
+        for order_id in order_ids:
+            if (record := self._load(order_id)) is not None:
                 copy._keep(record)  # noqa: SLF001
-        result = copy.apply(index + 1, command)
-        # A field of the wrong type is stored without an error, and fails only when it is decoded.
-        for order_id in copy.completed_ids():
-            copy.record(order_id)
-        return result
+            elif self.is_evicted(order_id):
+                copy._evicted.add(order_id)  # noqa: SLF001
+        copy.apply(_ABOVE_ALL_INDEXES if self.last_command is None else self.last_command + 1, command)
+        # Snapshots and evictions name no order, so this is the last chance to try them on these orders.
+        copy.restore(copy.snapshot())
+        copy._mark_recorded(_ABOVE_ALL_INDEXES)  # noqa: SLF001
+        copy._evict(_ABOVE_ALL_INDEXES, len(order_ids))  # noqa: SLF001
+
+    def check_snapshot(self, snapshot: bytes) -> None:
+        state, pages = snapshot_format.decode(snapshot, self.state_format, self.record_type)
+        decode_record = msgspec.msgpack.Decoder(self.record_type).decode
+        for encoded in state.ended:
+            decode_record(encoded)
+        checked_pages = set()
+        for page in pages:
+            checked_pages.add(hash(page))
+            if hash(page) not in self._checked_pages:
+                for encoded in opened(page).values():
+                    decode_record(encoded)
+        self._checked_pages = checked_pages
 
     def activation(self, level: int) -> bytes:
         """Returns the log entry that activates a format level."""

@@ -1,8 +1,4 @@
-"""OrderQueueService: enqueues orders, dispatches them to the executors, and reports their outcomes.
-
-The leader tries each command on a scratch copy of the state before it proposes it. A command that meets a bug then
-fails only its own call. In the log, it would crash every node, and again at each restart.
-"""
+"""OrderQueueService: enqueues orders, dispatches them to the executors, and reports their outcomes."""
 
 import asyncio
 import contextlib
@@ -17,13 +13,13 @@ from order_queue.status_servicer import StatusServicer
 from order_queue.wakeups import WORK
 from utils.clocks.history import last_clock
 from utils.domain.order_record import OrderRecord
-from utils.domain.order_result import OrderResult, OrderState
+from utils.domain.order_result import OrderState
 from utils.extensions import SHOP_IS_MISSING
 from utils.identity.permissions import ORDER_QUEUE
 from utils.observe.counters import count
 from utils.observe.logging import get_logger
 from utils.pb import order_queue_pb2 as pb
-from utils.rpc.containment import contained, report_bug
+from utils.rpc.containment import report_bug
 from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import FailedPrecondition, Internal, NotLeader, ResourceExhausted
 from utils.wire.convert import onward_clock_to_proto, packed_history_from_proto, queued_order_to_proto
@@ -118,7 +114,7 @@ class QueueServicer(StatusServicer):
 
     async def Complete(self, request: pb.CompleteRequest, context: CallContext) -> pb.CompleteResponse:
         results = validation.results(request.results)
-        result = await self._replica.replicate(await self._tried_results(results, context), context)
+        result = await self._replica.replicate(log_format.encode(commands.CompleteOrders(results, now_ms())), context)
         assert isinstance(result, commands.Completed)
         record_results_for_lab(self._machine, results)
         for record in result.records:
@@ -156,24 +152,6 @@ class QueueServicer(StatusServicer):
                 record = await self._replica.until_completed(order_id, deadline) or record
         return pb.EnqueueResponse(record=self._replica.message_of(record))
 
-    async def _tried_results(self, results: tuple[OrderResult, ...], context: CallContext) -> bytes:
-        """Returns the log entry that completes the orders. Raises Internal if it meets a bug."""
-        await self._replica.until_ready(context)
-        order_ids = dict.fromkeys(result.order_id for result in results)
-        pending = [record for order_id in order_ids if (record := self._queue.pending_record(order_id))]
-        with contained(ORDER_QUEUE):
-            entry = log_format.encode(commands.CompleteOrders(results, now_ms()))
-            self._machine.dry_run(entry, pending)
-        return entry
-
-    def _tried_order(self, order_id: str, command: commands.NewOrder) -> bytes:
-        """Returns the log entry that registers the order. Raises Internal if it meets a bug."""
-        self._replica.leading_term()
-        with contained(ORDER_QUEUE, order_id):
-            entry = log_format.encode(command)
-            self._machine.dry_run(entry)
-        return entry
-
     async def _register(self, order_id: str, command: commands.NewOrder, context: CallContext) -> OrderRecord:
         """Raises ResourceExhausted or Internal only if the order has no record."""
         try:
@@ -195,7 +173,7 @@ class QueueServicer(StatusServicer):
                 raise queue_full(full)
         command = self._admitted(command)
         poll = self._claims.latest_poll
-        result: commands.Registration = await self._replica.replicate(self._tried_order(order_id, command), context)
+        result: commands.Registration = await self._replica.replicate(log_format.encode(command), context)
         # A majority stored this entry after the poll had arrived, which is all that a read barrier would prove.
         self._claims.confirm(poll)
         match result:

@@ -6,6 +6,8 @@ from typing import Final
 
 from order_queue.machine import QueueMachine
 from order_queue.queue_commands import Completed, Registered
+from utils.identity.permissions import ORDER_QUEUE
+from utils.rpc.containment import report_bug
 
 # Wakes a waiting Dequeue call when an order arrives or a newer poll begins.
 WORK: Final = "work"
@@ -82,8 +84,11 @@ class WakingMachine:
 
     def apply(self, index: int, command: bytes) -> object:
         result = self._machine.apply(index, command)
-        for topic in self._topics(result):
-            self._wakeups.wake(topic)
+        try:
+            self._observe(result)
+        except Exception as bug:  # noqa: BLE001 - this is no part of the replicated state, and gets no dry run
+            report_bug(bug, ORDER_QUEUE)
+            self._wakeups.wake_all()
         return result
 
     def snapshot(self) -> bytes:
@@ -95,6 +100,10 @@ class WakingMachine:
     def restore(self, snapshot: bytes) -> None:
         self._machine.restore(snapshot)
         self._wakeups.wake_all()
+
+    def _observe(self, result: object) -> None:
+        for topic in self._topics(result):
+            self._wakeups.wake(topic)
 
 
 def _resume(woken: asyncio.Future[None]) -> None:

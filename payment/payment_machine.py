@@ -19,6 +19,7 @@ from payment.payments import CardPayment, Charge, Payments
 from payment.retention import RETENTION_SINCE, Retention
 from payment.simulated_gateway import SimulatedGateway
 from utils.clocks.history import PAYMENT, PackedClock
+from utils.domain.order_ids import order_ids_in
 from utils.rpc.errors import FailedPrecondition
 from utils.storage.format_levels import FIRST_LEVEL
 from utils.storage.formats import Format
@@ -108,18 +109,25 @@ class PaymentMachine:
             self.retention.release_free_pages()
         return result
 
-    def dry_run(self, entry: bytes) -> None:
-        """Applies a Prepare, Decide or Refund in a transaction that is rolled back. Raises whatever `apply` raises."""
-        command = COMMAND.decode(entry)
+    def dry_run(self, command: bytes) -> None:
+        """Implements utils.raft.state_machine.Checked, with a transaction that is rolled back."""
+        order_ids = order_ids_in(command)
+        decoded = COMMAND.decode(command)
+        is_rebuilding = self.is_rebuilding
         self.journal.database.execute("BEGIN")
         try:
-            self._apply(command.change, command.gateway)
-            if isinstance(command.change, PreparePayment):
-                # An abort can enter the log before this command is applied, and its own dry run then finds no hold.
-                aborts = tuple(Decision(order.attempt, commit=False) for order in command.change.orders)
-                self._apply(Decide(aborts), command.gateway)
+            self._apply(decoded.change, decoded.gateway)
+            # An abort can enter the log before this command is applied, and its own dry run then finds no hold.
+            held = filter(None, map(self.records.get, order_ids))
+            aborts = tuple(Decision(record.attempt, commit=False) for record in held if record.work is not None)
+            self._apply(Decide(aborts), decoded.gateway)
         finally:
             self.journal.database.rollback()
+            self.is_rebuilding = is_rebuilding
+
+    def check_snapshot(self, snapshot: bytes) -> None:
+        for _row in _rows(zlib.decompress(SNAPSHOT.decode(snapshot).journal)):
+            pass
 
     def snapshot(self) -> bytes:
         return self.capture()()

@@ -16,6 +16,7 @@ from payment.simulated_gateway import SimulatedGateway
 from utils.clocks.history import PAYMENT, append_event, unpack_clock
 from utils.domain.order import PaymentInstrument
 from utils.rpc.errors import FailedPrecondition
+from utils.storage.formats import Codec
 from utils.two_phase_commit.messages import Attempt, Compensated, Compensation, Transaction, VoteKind
 from utils.two_phase_commit.participant import HoldResult
 
@@ -63,6 +64,9 @@ class CardPayment(msgspec.Struct, frozen=True):
     @property
     def was_captured(self) -> bool:
         return self.state in (CardPaymentState.CAPTURED, CardPaymentState.REFUNDED)
+
+
+_CODEC = Codec(CardPayment)
 
 
 class Payments:
@@ -127,21 +131,13 @@ class Payments:
     def get(self, order_id: str) -> CardPayment | None:
         """Returns None for an order that was never prepared, or whose payment was evicted."""
         row = self._database.execute("SELECT payment FROM payments WHERE order_id = ?", (order_id,)).fetchone()
-        return None if row is None else _decode(row[0])
+        return None if row is None else _CODEC.decode(row[0])
 
     def captures(self, after_order_id: str, captures_max: int) -> list[CardPayment]:
         """Returns a page of captured payments, including refunded ones, sorted by order id."""
         query = "SELECT payment FROM payments WHERE captured AND order_id > ? ORDER BY order_id LIMIT ?"
-        return [_decode(data) for (data,) in self._database.execute(query, (after_order_id, captures_max))]
+        return [_CODEC.decode(data) for (data,) in self._database.execute(query, (after_order_id, captures_max))]
 
     def put(self, payment: CardPayment) -> None:
-        row = (payment.attempt.order_id, _encode(payment), payment.was_captured)
+        row = (payment.attempt.order_id, _CODEC.encode(payment), payment.was_captured)
         self._database.execute(_PUT, row)
-
-
-def _decode(data: bytes) -> CardPayment:
-    return msgspec.msgpack.decode(data, type=CardPayment)
-
-
-def _encode(payment: CardPayment) -> bytes:
-    return msgspec.msgpack.encode(payment)

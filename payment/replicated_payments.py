@@ -3,7 +3,7 @@
 import asyncio
 import io
 from collections.abc import Sequence
-from typing import Any, Final
+from typing import Final
 
 from payment import payment_machine
 from payment.commits import Commits
@@ -14,7 +14,6 @@ from payment.payments import Charge, Payments
 from payment.rebuild import CommitReader
 from payment.retention import PAYMENTS_MAX
 from payment.simulated_gateway import SimulatedGateway
-from utils.clocks.history import PAYMENT
 from utils.cluster.backup_service import Capture
 from utils.observe.logging import get_logger
 from utils.pb.two_phase_commit_pb2_grpc import CoordinatorServiceStub
@@ -37,7 +36,7 @@ class ReplicatedPayments(ReplicatedRecords[Charge]):
 
     def __init__(self, node: Consensus, machine: PaymentMachine, gateway: SimulatedGateway) -> None:
         """`gateway` decides the payments that this node proposes as the leader."""
-        super().__init__(node, PAYMENT)
+        super().__init__(node)
         self._machine = machine
         self._gateway = gateway
         self._levels: LevelFollower | None = None
@@ -51,14 +50,14 @@ class ReplicatedPayments(ReplicatedRecords[Charge]):
     async def prepare(self, transactions: Sequence[Transaction], finished_below: int) -> Sequence[Vote]:
         work = self.payments.work
         orders = tuple(ChargedOrder(one.attempt, one.position, work(one), one.clock) for one in transactions)
-        votes: Sequence[Vote] = await self._try_and_propose(payment_machine.PreparePayment(orders, finished_below))
+        votes: Sequence[Vote] = await self._propose(payment_machine.PreparePayment(orders, finished_below))
         return votes
 
     async def compensate(self, compensation: Compensation) -> Compensated:
         refund = payment_machine.RefundPayment(
             compensation.order_id, compensation.amount_cents, compensation.clock, compensation.position
         )
-        result: Compensated | FailedPrecondition = await self._try_and_propose(refund)
+        result: Compensated | FailedPrecondition = await self._propose(refund)
         if isinstance(result, FailedPrecondition):
             raise result
         return result
@@ -107,9 +106,3 @@ class ReplicatedPayments(ReplicatedRecords[Charge]):
 
     def _encode(self, change: payment_machine.Change) -> bytes:
         return payment_machine.COMMAND.encode(payment_machine.Command(self._gateway, change))
-
-    def _dry_run(self, entry: bytes) -> None:
-        self._machine.dry_run(entry)
-
-    async def _propose(self, change: payment_machine.Change) -> Any:
-        return await self._replicate(self._encode(change))

@@ -148,7 +148,7 @@ def _no_leaked_servers(_running_servers: dict[object, str]) -> Iterator[None]:
 
 def pytest_runtest_setup() -> None:
     """A bug that an earlier test has injected would be a problem of every server in this process."""
-    bugs._last_seen_at.clear()
+    bugs._last_seen.clear()
 
 
 @pytest.fixture(scope="session")

@@ -10,7 +10,7 @@ puts them together. The names that this manual shows are stable between releases
 _SECTIONS: Final = {
     "The state machine": """
 .. automodule:: utils.raft.state_machine
-   :members: StateMachine, Capturing
+   :members: StateMachine, Capturing, Checked
 
 .. autoexception:: utils.storage.formats.FormatTooNewError
 """,

@@ -50,14 +50,13 @@ class CountingMachine(WakingMachine):
         # because any other node may be replaying an old log.
         self.first_at: float | None = None
 
-    def apply(self, index: int, command: bytes) -> object:
-        result = super().apply(index, command)
+    def _observe(self, result: object) -> None:
+        super()._observe(result)
         match result:
             case Registered(record, is_new=True) if record.ended_index:
                 self._count((record,))
             case Completed(records) if records:
                 self._count(records)
-        return result
 
     def restore(self, snapshot: bytes) -> None:
         super().restore(snapshot)

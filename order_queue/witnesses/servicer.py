@@ -172,8 +172,7 @@ class CrossCheckServicer(witness_pb2_grpc.CrossCheckServiceServicer):
         identity = self._check.identity
         test_below = identity.test_below if identity.version else self._machine.test_below
         resume = commands.Resume(first, series, test_below)
-        await self._require_own_data(resume)
-        await self._propose(resume)
+        await self._resume(resume)
         # The orders may have the formats of that level.
         await self._check.restore_level()
         restored = await self._restore_orders(heard)
@@ -185,12 +184,12 @@ class CrossCheckServicer(witness_pb2_grpc.CrossCheckServiceServicer):
             f"New orders have numbers above {order_number(first)}. New invoices and credit notes have series {series}.",
         ]
 
-    async def _require_own_data(self, resume: commands.Resume) -> None:
-        """Raises FailedPrecondition if a checkout alone is about to continue with the stores of a shop."""
+    async def _resume(self, resume: commands.Resume) -> None:
+        """Raises FailedPrecondition, and changes nothing, if a checkout alone would continue with a shop's stores."""
         try:
-            self._machine.dry_run(log_format.encode(resume))
             if self._check.postgres is not None:
                 await self._check.postgres.page(0, 1)
+            await self._propose(resume)
         except ForeignFormatError as error:
             raise FailedPrecondition(str(error)) from None
 

@@ -5,6 +5,7 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from utils.raft.errors import NotLeaderError, RaftError
+from utils.raft.io.proposals import trial_of
 from utils.raft.state_machine import StateMachine
 
 
@@ -21,6 +22,7 @@ class FakeStatus:
 class FakeConsensus:
     def __init__(self, machine: StateMachine) -> None:
         self._machine = machine
+        self._trial = trial_of(machine, "fake")
         self.status = FakeStatus()
         self.commands: list[bytes] = []
         # The next proposals and read barriers raise these errors. If `applied_anyway` is set, a failing proposal is
@@ -40,6 +42,8 @@ class FakeConsensus:
         self._require_leader()
         if term not in (None, self.status.term):
             raise NotLeaderError(self.status.leader_id, self.status.leader_address)
+        if self._trial is not None and (error := self._trial(command)) is not None:
+            raise error
         self.commands.append(command)
         await self.majority.wait()
         if self.failures:

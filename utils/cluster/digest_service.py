@@ -14,7 +14,7 @@ import msgspec
 
 from utils.pb import digest_pb2 as pb, digest_pb2_grpc
 from utils.raft.consensus import Consensus
-from utils.raft.state_machine import StateMachine, capture
+from utils.raft.state_machine import Checked, StateMachine, capture
 from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import ResourceExhausted
 from utils.runtime.version import VERSION
@@ -27,7 +27,9 @@ _DIGEST_BYTES: Final = 16
 _encode: Final = msgspec.msgpack.Encoder(order="deterministic").encode
 
 
-class Comparable(Protocol):
+class Comparable(Checked, Protocol):
+    """What every state machine of the bookstore must offer. So none can lack its dry run."""
+
     def contents(self) -> Iterable[object]:
         """Makes a quick copy of the replicated state, and lists it lazily as small values that msgspec can encode.
 
@@ -55,6 +57,8 @@ class ObservedMachine:
         """`state` is `machine`, or the one that `machine` wraps."""
         self._machine = machine
         self.contents = state.contents
+        self.dry_run = state.dry_run
+        self.check_snapshot = state.check_snapshot
         # The index that each caller waits for.
         self._waiting: dict[asyncio.Future[Iterable[object] | None], int] = {}
 

@@ -1,5 +1,6 @@
 """A compact set of order ids. For example, the queue uses one to remember which orders it has evicted."""
 
+import re
 from array import array
 from bisect import bisect_left
 
@@ -9,6 +10,14 @@ _DIGITS = 16
 # The ids are spread over many small sorted arrays to keep insertions cheap: on average, an insertion shifts half of its
 # array.
 _BUCKET_DIGITS = 3
+
+# msgpack begins a string of 32 bytes with these two bytes.
+_ENCODED_ID = re.compile(rb"\xd9\x20([0-9a-f]{32})")
+
+
+def order_ids_in(command: bytes) -> list[str]:
+    """Returns the ids that an encoded command names in any field, so that no table of the commands is needed."""
+    return [order_id.decode() for order_id in dict.fromkeys(_ENCODED_ID.findall(command))]
 
 
 class OrderIds:

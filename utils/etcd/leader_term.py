@@ -24,9 +24,8 @@ from utils.etcd.problems import Problems
 from utils.etcd.replica import CALL_TIMEOUT_S, EtcdReplica
 from utils.observe.logging import get_logger
 from utils.pb.etcd_pb2 import TxnRequest, TxnResponse
-from utils.raft.errors import NotLeaderError, OutcomeUnknownError, ProposalRefusedError
-from utils.raft.io.proposals import Proposal, Proposals
-from utils.raft.state_machine import capture
+from utils.raft.errors import NotLeaderError, OutcomeUnknownError, ProposalRefusedError, SnapshotFailedError
+from utils.raft.io.proposals import Proposal, Proposals, Trial
 from utils.runtime.retries import is_worth_logging, retry
 from utils.runtime.tasks import Tasks, background
 
@@ -62,6 +61,7 @@ class LeaderTerm:
         term: int,
         *,
         problems: Problems | None = None,
+        trial: Trial | None = None,
     ) -> None:
         self._client = client
         self._layout = layout
@@ -72,7 +72,7 @@ class LeaderTerm:
         # Setting this event ends the term.
         self.resigned = asyncio.Event()
         self._problems = problems or Problems()
-        self._proposals = Proposals()
+        self._proposals = Proposals(trial)
         self._batch_bytes_max = APPEND_BYTES_MAX
         self._readers: list[asyncio.Future[None]] = []
         self._proposed = asyncio.Event()
@@ -211,13 +211,16 @@ class LeaderTerm:
     def _save_snapshot_if_due(self) -> None:
         replica = self._replica
         if replica.schedule.is_due and not self._saving:
-            encode = capture(replica.machine)
+            encode = replica.snapshots.capture()
             replica.schedule.started()
             keep_after = replica.last_applied - replica.schedule.kept_entries
             self._saving.start(self._save(replica.last_applied, encode, keep_after))
 
     async def _save(self, index: int, encode: Callable[[], bytes], keep_after: int) -> None:
-        data = await asyncio.to_thread(encode)
+        try:
+            data = await asyncio.to_thread(encode)
+        except SnapshotFailedError:
+            return
         self._replica.schedule.encoded(len(data))
         pointer = SnapshotPointer(index, chunks=math.ceil(len(data) / CHUNK_BYTES))
 

@@ -29,7 +29,7 @@ from utils.pb.servicers import add_servicers
 from utils.raft.core.ready import RaftRole
 from utils.raft.errors import NotLeaderError, TransferFailedError
 from utils.raft.io.failure import FORMAT_TOO_NEW, INVARIANT_BROKEN, end_process
-from utils.raft.io.proposals import within
+from utils.raft.io.proposals import trial_of, within
 from utils.raft.io.servicer import status_to_proto
 from utils.raft.io.snapshots import SnapshotSchedule
 from utils.raft.io.status import RaftStatus, StatusWatch
@@ -65,6 +65,7 @@ class EtcdNode(raft_pb2_grpc.RaftServiceServicer):
         self._layout = Layout(config.cluster_id, config.etcd_namespace)
         schedule = SnapshotSchedule(entries=config.snapshot_entries, log_bytes=config.snapshot_log_bytes)
         self._replica = EtcdReplica(self._client, self._layout, machine, schedule)
+        self._trial = trial_of(machine, config.cluster_id)
         self._self = EtcdLeader(config.node_id, config.peers[config.node_id])
         # This node's current term as leader, or None if it is not the leader.
         self._leading: LeaderTerm | None = None
@@ -85,6 +86,7 @@ class EtcdNode(raft_pb2_grpc.RaftServiceServicer):
         add_servicers(server, self)
         server.report_problem(lambda: f"cannot write its log, because {_FULL}." if self._is_etcd_full else "")
         server.report_problem(self._problems.problem)
+        server.report_problem(self._replica.snapshots.problem)
 
     async def start(self) -> None:
         self._tasks.start(self._run())
@@ -258,7 +260,9 @@ class EtcdNode(raft_pb2_grpc.RaftServiceServicer):
                 pass
 
     async def _lead(self, lease: Lease, term: int, *, has_long_lease: bool) -> None:
-        leading = LeaderTerm(self._client, self._layout, self._replica, lease, term, problems=self._problems)
+        leading = LeaderTerm(
+            self._client, self._layout, self._replica, lease, term, problems=self._problems, trial=self._trial
+        )
         move_keys = partial(self._change_lease, term)
         shorten = partial(lease.keep_alive_and_shorten, self._config.etcd_lease_s, move_keys)
         self._term, self._leading = term, leading

@@ -12,7 +12,7 @@ from utils.etcd.layout import LATER_VERSIONS, Layout, SnapshotPointer, View
 from utils.observe.counters import count
 from utils.observe.logging import get_logger
 from utils.pb.etcd_pb2 import TxnRequest, TxnResponse
-from utils.raft.io.snapshots import SnapshotSchedule
+from utils.raft.io.snapshots import SnapshotSchedule, SnapshotTaker
 from utils.raft.state_machine import StateMachine
 
 log = get_logger()
@@ -36,6 +36,7 @@ class EtcdReplica:
         self._layout = layout
         self.machine = machine
         self.schedule = schedule
+        self.snapshots = SnapshotTaker(machine)
         self.last_applied = 0
         self._progress = asyncio.Event()
         # An idle follower polls with the same request, which is costly to build.

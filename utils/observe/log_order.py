@@ -20,6 +20,7 @@ _PATHS: Final = (
     "record.order_id",
     "command.order.order_id",
     "attempt.order_id",
+    "compensation.order_id",
     "transaction.attempt.order_id",
     "request.order_id",
     "request.order.order_id",
@@ -44,4 +45,8 @@ def _order_in(frame: FrameType) -> str:
             value = attrgetter(path)(SimpleNamespace(**frame.f_locals))
             if match := _ORDER_ID.fullmatch(value):
                 return match[0]
+    # A dry run has the ids of its command's orders. The executors send the orders of a failed batch again, each alone.
+    match frame.f_locals.get("order_ids"):
+        case [str(order_id)] if _ORDER_ID.fullmatch(order_id):
+            return order_id
     return ""

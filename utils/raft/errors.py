@@ -26,6 +26,14 @@ class ProposalRefusedError(RaftError):
     """Too many proposals are in flight, or the command is too large. Nothing was proposed."""
 
 
+class CommandFailedError(RaftError):
+    """The state machine raised an exception in the command's dry run, which is reported. Nothing was proposed."""
+
+
+class SnapshotFailedError(RaftError):
+    """The state machine could not encode its state, or could not read it back. The node keeps its log."""
+
+
 class MembershipRefusedError(RaftError):
     """The membership change is invalid and was not made. The message says what to do first."""
 

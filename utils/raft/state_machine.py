@@ -35,6 +35,26 @@ class Capturing(Protocol):
         """
 
 
+@runtime_checkable
+class Checked(Protocol):
+    """An optional interface that keeps a state machine's bugs out of its log and its snapshots.
+
+    Without it, a command for which `apply` raises an exception crashes every node, and again at each restart.
+    """
+
+    def dry_run(self, command: bytes) -> None:
+        """Applies the command to a scratch copy of what it touches, and reads that copy back. The state is unchanged.
+
+        The leader calls this for every proposal, and keeps the command out of the log if it raises an exception.
+        """
+
+    def check_snapshot(self, snapshot: bytes) -> None:
+        """Raises an exception if `restore` could not decode the snapshot, which then replaces no log.
+
+        It is called in another thread, so it must not use the state.
+        """
+
+
 def capture(machine: StateMachine) -> Callable[[], bytes]:
     """Captures the current state, and returns a function that produces the encoded snapshot.
 

@@ -1,7 +1,7 @@
 """Turns an exception in the code for one order into an error of that order's step, so that the other orders go on.
 
 Never use this while a state machine applies a committed entry. Replicas could diverge, and fixed code would replay the
-log differently. Try the command on a scratch copy of the state instead, before it enters the log.
+log differently. Instead, every command gets a dry run before it enters the log (utils/raft/io/proposals.py).
 """
 
 import contextlib
@@ -29,6 +29,7 @@ def report_bug(error: Exception, service: str, order_id: str = "") -> Internal:
     """
     order_id = order_id or log_order.order_of(error)
     description = f"{service} raised {bugs.describe(error)}"
+    bugs.record(error, order_id)
     earlier_failures = next(_failure_counter(order_id, description))
     if earlier_failures % _LOGGED_EVERY == 0:
         log.error(BUG_EVENT, exc_info=error, order_id=order_id, failures=earlier_failures + 1)

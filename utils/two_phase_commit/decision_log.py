@@ -14,6 +14,7 @@ from collections.abc import Iterable, Sequence
 import msgspec
 
 from utils.clocks.history import last_clock, pack_clock
+from utils.domain.order_ids import order_ids_in
 from utils.storage.formats import Format
 from utils.two_phase_commit.actions import OrderDecision
 from utils.two_phase_commit.messages import Attempt, Resolution, ResolutionKind
@@ -88,6 +89,24 @@ class DecisionLog:
         """Applies a batch of commands, and returns the result of `record` for each."""
         return [self.record(part) for part in COMMANDS.decode(command)]
 
+    def dry_run(self, command: bytes) -> None:
+        """Implements utils.raft.state_machine.Checked."""
+        order_ids = order_ids_in(command)
+        copy = self.copy_with(order_ids)
+        copy.apply(0, command)
+        copy.restore(copy.snapshot())
+
+    def check_snapshot(self, snapshot: bytes) -> None:
+        SNAPSHOT.decode(snapshot)
+
+    def copy_with(self, order_ids: Sequence[str]) -> "DecisionLog":
+        """Returns a scratch copy that has only these orders."""
+        decisions = [self._decisions[order_id] for order_id in order_ids if order_id in self._decisions]
+        unfinished = [order_id for order_id in order_ids if order_id in self._unfinished]
+        copy = DecisionLog()
+        copy.replace(decisions, unfinished, self.finished_below, self.evicted_count)
+        return copy
+
     def record(self, command: Command) -> OrderDecision | None:
         """Applies a command and returns the order's decision. Returns None for PublishFinished or an evicted order."""
         match command:
@@ -136,11 +155,6 @@ class DecisionLog:
     def restore(self, snapshot: bytes) -> None:
         state = SNAPSHOT.decode(snapshot)
         self.replace(state.decisions, state.unfinished, state.finished_below, state.forgotten)
-
-
-def dry_run(command: Command) -> None:
-    """Raises whatever an empty log raises for the command. In the replicated log, that would crash every node."""
-    DecisionLog().apply(1, encode([command]))
 
 
 def resolve(attempt: Attempt, *, epoch: int, log: DecisionLog, was_abandoned: bool) -> Resolution:

@@ -42,7 +42,7 @@ from payment.simulated_gateway import SimulatedGateway
 from tests.support.fake_consensus import FakeConsensus
 from tests.support.order_queue.in_memory import NO_BOUNDS, TEXTS, Context
 from utils.clocks.history import DATABASE, PAYMENT
-from utils.cluster.digest_service import digest_of
+from utils.cluster.digest_service import ObservedMachine, digest_of
 from utils.pb.archive_pb2_grpc import ArchiveServiceStub
 from utils.pb.billing_pb2_grpc import BillServiceStub, ProviderServiceStub
 from utils.raft.state_machine import capture
@@ -56,7 +56,7 @@ class Node:
 
     def __init__(self, machine: Any, wrapped: Callable[[Any], Any] = lambda machine: machine) -> None:
         self.machine = machine
-        self.log = FakeConsensus(wrapped(machine))
+        self.log = FakeConsensus(ObservedMachine(wrapped(machine), machine))
         self.servicers: Sequence[object] = ()
         # The executors retry a failed call, so its error would otherwise go unnoticed.
         self.errors: list[Exception] = []

@@ -26,6 +26,7 @@ from order_queue.texts import TextCipher
 from order_queue.wakeups import Wakeups, WakingMachine
 from tests.support.fake_consensus import FakeConsensus
 from tests.support.order_queue.words import change_request
+from utils.cluster.digest_service import ObservedMachine
 from utils.domain.order import QueuedOrder, Reason
 from utils.domain.order_result import OrderResult
 from utils.pb import order_queue_pb2
@@ -94,7 +95,8 @@ class MemoryQueue:
     ) -> None:
         self.bounds = bounds
         self.machine, self.claims, self.wakeups = ShopMachine(), Claims(), Wakeups()
-        self.consensus = FakeConsensus(WakingMachine(self.machine, self.wakeups, partial(shop_topics_of, self.machine)))
+        waking = WakingMachine(self.machine, self.wakeups, partial(shop_topics_of, self.machine))
+        self.consensus = FakeConsensus(ObservedMachine(waking, self.machine))
         self.shared = (_Gate(self.consensus, self.machine), self.machine, self.claims, self.wakeups, bounds)
         self.replica = ShopReplica(*self.shared, archive=archive, texts=texts)
         self.servicer = ShopQueueServicer(self.replica)

@@ -3,6 +3,7 @@
 import asyncio
 
 import pytest
+from msgspec import ValidationError
 from msgspec.structs import replace
 
 from bookstore.shop.extensions.order_queue import commands, ledger_state, mail_rules, open_work
@@ -74,3 +75,15 @@ async def test_email_that_cannot_expire_does_not_block_the_outbox(monkeypatch: p
     await asyncio.sleep(WAIT_S_MAX + 1)
     await queue.waiting_mail()
     assert list(queue.machine.work.next_mails) == [FIRST]
+
+
+@pytest.mark.parametrize("flat_pages_max", [-1, 100], ids=["paged", "flat"])
+def test_a_snapshot_with_an_unreadable_order_fails_its_check(
+    flat_pages_max: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("order_queue.machine._FLAT_PAGES_MAX", flat_pages_max)
+    machine = two_orders().machine
+    machine.check_snapshot(machine.capture()())
+    machine.rewrite_completed(lambda record: replace(record, confirmation_code=None))
+    with pytest.raises(ValidationError, match="confirmation_code"):
+        machine.check_snapshot(machine.capture()())

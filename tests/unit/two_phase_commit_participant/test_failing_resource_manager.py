@@ -118,3 +118,11 @@ async def test_a_refund_is_passed_on_only_for_an_order_that_the_participant_has_
     with pytest.raises(FailedPrecondition, match="has been used"):
         await participant.compensate(compensation(order=1))
     assert await places.free() == PLACES - 1
+
+
+async def test_a_value_of_the_wrong_type_fails_its_step_and_is_not_stored(places: Places) -> None:
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(places, "work", lambda _: 1 / 2)
+        with pytest.raises(Internal, match=r"the field work must be `int \| null`, got `float`"):
+            await places.participant.prepare([transaction(attempt())], 0)
+    assert (await places.participant.in_doubt(), await places.free()) == ([], PLACES)

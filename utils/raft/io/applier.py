@@ -11,13 +11,13 @@ from utils.observe.logging import get_logger
 from utils.raft.core.core import RaftCore
 from utils.raft.core.founding import founding_id_in
 from utils.raft.core.messages import LogBase, LogEntry, LogEntryKind, RaftSnapshot
-from utils.raft.errors import ProposalRefusedError
+from utils.raft.errors import ProposalRefusedError, RaftError, SnapshotFailedError
 from utils.raft.io.failure import DISK_FAILED, end_process
 from utils.raft.io.log_file import StorageFullError
 from utils.raft.io.proposals import Proposals
-from utils.raft.io.snapshots import SnapshotSchedule
+from utils.raft.io.snapshots import SnapshotSchedule, SnapshotTaker
 from utils.raft.io.storage import Storage
-from utils.raft.state_machine import StateMachine, capture
+from utils.raft.state_machine import StateMachine
 from utils.runtime.tasks import Tasks
 
 log = get_logger()
@@ -48,8 +48,9 @@ class Applier:
         self._founding_id = 0
         # The last index that the newest durable snapshot covers.
         self.snapshot_index = 0
-        # The task that is saving a snapshot. Its result is False if the disk was full.
-        self.saving: asyncio.Task[bool] | None = None
+        self.snapshots = SnapshotTaker(machine)
+        # The task that is saving a snapshot. Its result is the reason why it could not, or None.
+        self.saving: asyncio.Task[RaftError | None] | None = None
         self._tasks = Tasks()
         self._thread = ThreadPoolExecutor(max_workers=1, thread_name_prefix="raft-snapshot")
 
@@ -83,12 +84,12 @@ class Applier:
     async def save_snapshot(self) -> int:
         """Waits until a durable snapshot covers all entries applied so far, and returns its last index.
 
-        Raises ProposalRefusedError if the disk is full.
+        Raises ProposalRefusedError if the disk is full, and SnapshotFailedError.
         """
         index = self.last_applied.index
         while self.snapshot_index < index:
-            if not await asyncio.shield(self.saving or self._take_snapshot()):
-                raise ProposalRefusedError("there is no space for a snapshot")
+            if error := await asyncio.shield(self.saving or self._take_snapshot()):
+                raise error
         return self.snapshot_index
 
     def provide_snapshot(self) -> None:
@@ -100,36 +101,37 @@ class Applier:
         await self._tasks.close()
         await asyncio.to_thread(self._thread.shutdown)
 
-    def _take_snapshot(self) -> asyncio.Task[bool]:
+    def _take_snapshot(self) -> asyncio.Task[RaftError | None]:
         started = time.perf_counter()
-        encode = capture(self._machine)
+        encode = self.snapshots.capture()
         paused_ms = round((time.perf_counter() - started) * 1_000, 1)
         base, configuration = self.last_applied, self._configuration
         self._schedule.started()
         compactable_index = base.index - self._schedule.kept_entries
 
-        async def encode_and_save() -> bool:
-            data = await self._in_thread(encode)
-            log.info("this node has taken a snapshot", index=base.index, bytes=len(data), paused_ms=paused_ms)
-            self._schedule.encoded(len(data))
-            snapshot = RaftSnapshot(base.index, base.term, configuration, data, self._founding_id)
-            return await self._save(snapshot, compactable_index)
+        async def encode_and_save() -> RaftError | None:
+            try:
+                data = await self._in_thread(encode)
+                log.info("this node has taken a snapshot", index=base.index, bytes=len(data), paused_ms=paused_ms)
+                self._schedule.encoded(len(data))
+                snapshot = RaftSnapshot(base.index, base.term, configuration, data, self._founding_id)
+                await self._save(snapshot, compactable_index)
+            except SnapshotFailedError as error:
+                return error
+            except StorageFullError as error:
+                log.warning("there is no space for a snapshot", why=str(error))
+                return ProposalRefusedError("there is no space for a snapshot")
+            finally:
+                self.saving = None
+            return None
 
         self.saving = self._tasks.start(encode_and_save())
         return self.saving
 
-    async def _save(self, snapshot: RaftSnapshot, compactable_index: int) -> bool:
-        try:
-            await self._in_thread(self._storage.save_snapshot, snapshot)
-        except StorageFullError as error:
-            log.warning("there is no space for a snapshot", why=str(error))
-            return False
-        else:
-            self.snapshot_index = max(self.snapshot_index, snapshot.last_included_index)
-            self._tell(lambda core: core.compact(compactable_index))
-            return True
-        finally:
-            self.saving = None
+    async def _save(self, snapshot: RaftSnapshot, compactable_index: int) -> None:
+        await self._in_thread(self._storage.save_snapshot, snapshot)
+        self.snapshot_index = max(self.snapshot_index, snapshot.last_included_index)
+        self._tell(lambda core: core.compact(compactable_index))
 
     async def _read(self) -> None:
         snapshot = await self._in_thread(self._storage.read_snapshot)
@@ -138,7 +140,7 @@ class Applier:
     async def _in_thread(self, action: Callable[..., _T], *arguments: object) -> _T:
         try:
             return await asyncio.get_running_loop().run_in_executor(self._thread, action, *arguments)
-        except StorageFullError:
+        except (StorageFullError, SnapshotFailedError):
             raise
         except Exception as error:  # noqa: BLE001 the state of the disk is unknown after any error
             end_process(DISK_FAILED, "a snapshot cannot be written or read", error)

@@ -94,6 +94,7 @@ class RaftNode:
         """Serves RaftService and RaftAdminService on `server`."""
         add_servicers(server, self._servicer, RaftAdminServicer(self))
         server.report_problem(self._replication_problem)
+        server.report_problem(self._owner.applier.snapshots.problem)
         server.report_recovery(lambda: bool(self.status.doubt))
 
     async def start(self) -> None:
@@ -133,8 +134,9 @@ class RaftNode:
         """Proposes a command, waits until it is committed, and returns the local result of `StateMachine.apply`.
 
         If `term` is given, the command is proposed in that term or not at all. Raises NotLeaderError,
-        ProposalRefusedError, ProposalDroppedError or OutcomeUnknownError. A timeout also raises OutcomeUnknownError.
-        Only after that error may the command still be applied. A command of more than 1 MiB is refused.
+        ProposalRefusedError, CommandFailedError, ProposalDroppedError or OutcomeUnknownError. A timeout also raises
+        OutcomeUnknownError. Only after that error may the command still be applied. A command of more than 1 MiB is
+        refused.
         """
         self._owner.leading_core()
         proposal = self._owner.proposals.add(command, term)
@@ -172,7 +174,7 @@ class RaftNode:
     async def take_snapshot(self, *, timeout_s: float) -> int:
         """Waits until a durable snapshot covers all entries applied so far, and returns its last index.
 
-        Raises ProposalRefusedError if the disk is full, and OutcomeUnknownError after `timeout_s`.
+        Raises ProposalRefusedError if the disk is full, SnapshotFailedError, and OutcomeUnknownError after `timeout_s`.
         """
         return await within(timeout_s, self._owner.applier.save_snapshot(), "the snapshot was not written")
 

@@ -39,7 +39,7 @@ from utils.raft.io.addresses import AddressBook
 from utils.raft.io.applier import Applier
 from utils.raft.io.failure import FORMAT_TOO_NEW, INVARIANT_BROKEN, end_process
 from utils.raft.io.majority import MajorityDelay
-from utils.raft.io.proposals import Proposals
+from utils.raft.io.proposals import Proposals, trial_of
 from utils.raft.io.recorder import RaftRecorder
 from utils.raft.io.role_log import RoleLog
 from utils.raft.io.snapshots import SnapshotSchedule
@@ -97,7 +97,7 @@ class Owner:
         self._is_new = False
         self._writer = LogWriter(storage, self._on_written, self._on_full)
         schedule = SnapshotSchedule(entries=config.snapshot_entries, log_bytes=config.snapshot_log_bytes)
-        self.proposals = Proposals()
+        self.proposals = Proposals(trial_of(machine, config.cluster_id))
         self.applier = Applier(machine, self.proposals, storage, schedule, self.tell)
         self.watch = StatusWatch()
         # Each round that handles a message sets this event.
@@ -277,7 +277,7 @@ class Owner:
                 self._handle(ready)
             self._publish()
             self._ticker.wait(min(core.quiet_ticks, self._sleep_ticks_max))
-            if core.has_more_committed:
+            if core.has_more_committed or (self.proposals.waiting and core.is_ready):
                 self.wake()
         except FormatTooNewError as error:
             where = f"entry {self.applier.last_applied.index + 1} or a snapshot in {self._config.data_dir}"

@@ -1,12 +1,25 @@
-"""Tracks proposed commands until their outcome is known."""
+"""Tracks proposed commands until their outcome is known.
+
+This is the only way into a log, with either engine, so it is also where every command gets its dry run.
+"""
 
 import asyncio
 from collections import deque
-from collections.abc import Awaitable
+from collections.abc import Awaitable, Callable
 from typing import Any, TypeVar
 
 from utils.raft.core.core import RaftCore
-from utils.raft.errors import NotLeaderError, OutcomeUnknownError, ProposalDroppedError, ProposalRefusedError
+from utils.raft.core.ready import RaftRole
+from utils.raft.errors import (
+    CommandFailedError,
+    NotLeaderError,
+    OutcomeUnknownError,
+    ProposalDroppedError,
+    ProposalRefusedError,
+)
+from utils.raft.state_machine import Checked, StateMachine
+from utils.rpc.containment import report_bug
+from utils.storage.formats import FormatTooNewError
 
 COMMAND_BYTES_MAX = 1024 * 1024
 PROPOSALS_MAX = 4_096
@@ -29,10 +42,32 @@ class Proposal:
         self.future: asyncio.Future[Any] = asyncio.get_running_loop().create_future()
 
 
+# Returns the error with which a command is refused, or None if it may enter the log.
+Trial = Callable[[bytes], Exception | None]
+
+
+def trial_of(machine: StateMachine, cluster_id: str) -> Trial | None:
+    """Returns None if the machine has no dry run. `cluster_id` names the service in the report of a bug."""
+    if not isinstance(machine, Checked):
+        return None
+
+    def trial(command: bytes) -> Exception | None:
+        try:
+            machine.dry_run(command)
+        except FormatTooNewError as error:
+            return error
+        except Exception as bug:  # noqa: BLE001 - in the log, this command would crash every node
+            return CommandFailedError(report_bug(bug, cluster_id).message)
+        return None
+
+    return trial
+
+
 class Proposals:
     """A proposal first waits to enter the log, and then waits for its entry to be committed."""
 
-    def __init__(self) -> None:
+    def __init__(self, trial: Trial | None = None) -> None:
+        self._trial = trial
         self.waiting: deque[Proposal] = deque()
         self._by_index: dict[int, Proposal] = {}
         self._bytes = 0
@@ -63,7 +98,7 @@ class Proposals:
     def take(self, bytes_max: int = PROPOSALS_BYTES_MAX) -> list[Proposal]:
         """Dequeues a batch of proposals of up to `bytes_max` bytes in total, skipping any whose caller has given up.
 
-        The first proposal is always included, even if it exceeds the limit.
+        The first proposal is always included, even if it exceeds the limit. One that fails its dry run ends here.
         """
         taken: list[Proposal] = []
         size = 0
@@ -71,6 +106,8 @@ class Proposals:
             proposal = self.waiting.popleft()
             if proposal.future.done():
                 self._end(proposal)
+            elif self._trial is not None and (error := self._trial(proposal.command)) is not None:
+                self._end(proposal, error=error)
             else:
                 taken.append(proposal)
                 size += len(proposal.command)
@@ -78,6 +115,10 @@ class Proposals:
 
     def propose(self, core: RaftCore, leader_address: str | None) -> None:
         """Appends all waiting proposals to the core's log, as one batch."""
+        is_catching_up = core.role is RaftRole.LEADER and not core.is_ready and not core.is_handing_over
+        if is_catching_up and self._trial is not None:
+            # A dry run needs the state that the command will meet, which a new leader has once it has applied its log.
+            return
         batch = []
         for proposal in self.take():
             if proposal.required_term in (None, core.current_term):

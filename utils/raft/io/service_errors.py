@@ -4,7 +4,7 @@ import contextlib
 from collections.abc import Iterator
 
 from utils.raft import errors
-from utils.rpc.errors import FailedPrecondition, NotLeader, ResourceExhausted, Unavailable
+from utils.rpc.errors import FailedPrecondition, Internal, NotLeader, ResourceExhausted, Unavailable
 
 
 @contextlib.contextmanager
@@ -22,3 +22,5 @@ def raft_errors() -> Iterator[None]:
         raise FailedPrecondition(str(error)) from error
     except errors.ProposalRefusedError as error:
         raise ResourceExhausted(str(error)) from error
+    except (errors.CommandFailedError, errors.SnapshotFailedError) as error:
+        raise Internal(str(error), reported="true", proposed="false") from error

@@ -9,8 +9,6 @@ from pathlib import Path
 from types import MappingProxyType
 from typing import Any, Generic, Protocol, TypeVar
 
-import msgspec
-
 from utils.clocks.history import PAYMENT, EventHistory
 from utils.raft.io.failure import DISK_FAILED, INVARIANT_BROKEN, end_process
 from utils.rpc.batching import Batcher
@@ -18,7 +16,7 @@ from utils.rpc.containment import contained
 from utils.rpc.errors import ResourceExhausted, ServiceError
 from utils.storage.disk_watcher import SLOW_WRITE_S, DiskWatcher
 from utils.storage.durable_files import sync_directory
-from utils.storage.formats import FormatTooNewError
+from utils.storage.formats import Codec, FormatTooNewError
 from utils.two_phase_commit.messages import (
     Acknowledgement,
     Attempt,
@@ -187,7 +185,7 @@ class StoredRecords(Generic[Work]):
 
     def __init__(self, database: sqlite3.Connection, kind: type[Record[Work]]) -> None:
         self._database = database
-        self._decoder = msgspec.msgpack.Decoder(kind)
+        self._codec = Codec(kind)
 
     @property
     def finished_below(self) -> int:
@@ -204,22 +202,22 @@ class StoredRecords(Generic[Work]):
         """
         below = self.finished_below
         rows = self._database.execute("SELECT order_id, record FROM records WHERE NOT prepared").fetchall()
-        positions = {order_id: self._decoder.decode(data).position for order_id, data in rows}
+        positions = {order_id: self._codec.decode(data).position for order_id, data in rows}
         finished = {order_id: position for order_id, position in positions.items() if 0 < position < below}
         self._database.executemany("DELETE FROM records WHERE order_id = ?", [(order_id,) for order_id in finished])
         return finished
 
     def get(self, order_id: str) -> Record[Work] | None:
         row = self._database.execute("SELECT record FROM records WHERE order_id = ?", (order_id,)).fetchone()
-        return None if row is None else self._decoder.decode(row[0])
+        return None if row is None else self._codec.decode(row[0])
 
     def put(self, record: Record[Work]) -> None:
-        row = (record.attempt.order_id, msgspec.msgpack.encode(record), record.phase is Phase.PREPARED)
+        row = (record.attempt.order_id, self._codec.encode(record), record.phase is Phase.PREPARED)
         self._database.execute("INSERT OR REPLACE INTO records VALUES (?, ?, ?)", row)
 
     def in_doubt(self) -> list[Attempt]:
         rows = self._database.execute("SELECT record FROM records WHERE prepared").fetchall()
-        return [self._decoder.decode(data).attempt for (data,) in rows]
+        return [self._codec.decode(data).attempt for (data,) in rows]
 
 
 class StoredResourceManager(ResourceManager[Work], Protocol[Work]):
@@ -324,14 +322,13 @@ class JournalledParticipant(Generic[Work]):
             return self._core.decide(decision)
 
     def _compensate(self, compensation: Compensation) -> Compensated:
-        with contained(self._host, compensation.order_id, passes=_is_refusal_or_storage_error):
-            record = self.records.get(compensation.order_id)
-            has_committed = record is not None and record.phase is Phase.COMMITTED
-            # A participant that was added after the order has nothing to undo. Payment takes part in every order, so
-            # its resource manager must refuse a refund of which it knows nothing.
-            if not has_committed and self._host != PAYMENT:
-                return Compensated()
-            return self._resource_manager.compensate(compensation)
+        record = self.records.get(compensation.order_id)
+        has_committed = record is not None and record.phase is Phase.COMMITTED
+        # A participant that was added after the order has nothing to undo. Payment takes part in every order, so its
+        # resource manager must refuse a refund of which it knows nothing.
+        if not has_committed and self._host != PAYMENT:
+            return Compensated()
+        return self._resource_manager.compensate(compensation)
 
     async def _run_batch(self, requests: Sequence[Callable[[], Any]]) -> Sequence[Any]:
         loop = asyncio.get_running_loop()
@@ -367,13 +364,13 @@ class JournalledParticipant(Generic[Work]):
             return [self._result_or_error(request) for request in requests]
 
     def _result_or_error(self, request: Callable[[], Any]) -> Any:
-        """Calls `request`, and returns its result or the ServiceError that it raised.
+        """Calls `request`, and returns its result or its ServiceError. Only an error of the storage is raised.
 
         A failed request changes nothing. Otherwise a Prepare that has released an older attempt's hold, and then fails,
         would release that hold again at each retry.
         """
         try:
-            with self._journal.savepoint():
+            with self._journal.savepoint(), contained(self._host, passes=_is_refusal_or_storage_error):
                 return request()
         except ServiceError as error:
             return error

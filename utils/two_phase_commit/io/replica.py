@@ -21,7 +21,6 @@ from utils.pb.servicers import add_servicers
 from utils.raft.consensus import Consensus, ConsensusNode
 from utils.raft.io.service_errors import raft_errors
 from utils.rpc.cluster import ClusterChannel
-from utils.rpc.containment import contained
 from utils.rpc.detours import Origin
 from utils.rpc.server import RpcServer
 from utils.runtime.delays import grown_s
@@ -43,10 +42,8 @@ class ReplicatedRecords(Generic[Work]):
     Raises NotLeader on a follower, Unavailable if a command's outcome is unknown, and Internal if it meets a bug.
     """
 
-    def __init__(self, node: Consensus, name: str) -> None:
-        """`name` identifies the participant in the report of a bug."""
+    def __init__(self, node: Consensus) -> None:
         self._node = node
-        self._name = name
 
     @property
     def records(self) -> Records[Work]:
@@ -54,7 +51,7 @@ class ReplicatedRecords(Generic[Work]):
         raise NotImplementedError
 
     async def decide(self, decisions: Sequence[Decision]) -> Sequence[Acknowledgement]:
-        acknowledgements: Sequence[Acknowledgement] = await self._try_and_propose(Decide(tuple(decisions)))
+        acknowledgements: Sequence[Acknowledgement] = await self._propose(Decide(tuple(decisions)))
         return acknowledgements
 
     async def in_doubt(self) -> Sequence[Attempt]:
@@ -82,23 +79,9 @@ class ReplicatedRecords(Generic[Work]):
         """Returns the command's entry in the log."""
         raise NotImplementedError
 
-    def _dry_run(self, entry: bytes) -> None:
-        """Raises whatever applying the entry would raise now, and changes nothing."""
-        raise NotImplementedError
-
-    async def _try_and_propose(self, command: object) -> Any:
-        """Keeps a command that meets a bug out of the log, where it would crash every node at every start."""
-        if not self._node.status.ready:
-            # A follower redirects the caller. A new leader waits until it has the state that the command will meet.
-            await self.ask(lambda: None)
-        with contained(self._name):
-            entry = self._encode(command)
-            self._dry_run(entry)
-        return await self._replicate(entry)
-
-    async def _replicate(self, command: bytes) -> Any:
+    async def _propose(self, command: object) -> Any:
         with raft_errors():
-            return await self._node.propose(command, timeout_s=grown_s(TIMEOUT_S))
+            return await self._node.propose(self._encode(command), timeout_s=grown_s(TIMEOUT_S))
 
 
 class ParticipantReplica:

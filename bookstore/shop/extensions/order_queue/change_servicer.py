@@ -1,15 +1,14 @@
 """ChangeService: the one path on which a completed order changes.
 
 The leader first tries the change on its own copy of the order. One that is refused or has no effect never enters the
-log, because providers repeat their events, and anybody can use the customers' forms. Neither does one that meets a bug
-in a rule, because it would crash every node, and again at each restart.
+log, because providers repeat their events, and anybody can use the customers' forms.
 """
 
 import contextlib
 from collections.abc import Iterator
 from typing import Final
 
-from bookstore.shop.extensions.order_queue import commands, log_format, shop_validation
+from bookstore.shop.extensions.order_queue import commands, shop_validation
 from bookstore.shop.extensions.order_queue.replica import ShopReplica
 from bookstore.shop.rules.billing.bill_steps import StepKind, next_step
 from bookstore.shop.rules.changes.change import CallerRole, Cause, Change, changed
@@ -20,20 +19,17 @@ from order_queue import queue_commands, validation
 from order_queue.replica import RecordLost, known, now_ms, partly_done, poll_deadline, queue_full, remaining_s
 from order_queue.wakeups import completion_of
 from utils.clocks.history import last_clock
-from utils.identity.permissions import BACK_OFFICE, OPERATOR, ORCHESTRATOR
-from utils.observe.counters import count
+from utils.identity.permissions import BACK_OFFICE, OPERATOR, ORCHESTRATOR, ORDER_QUEUE
 from utils.observe.logging import get_logger
 from utils.pb import change_pb2 as pb, change_pb2_grpc
+from utils.rpc.containment import contained
 from utils.rpc.dispatch import CallContext
-from utils.rpc.errors import FailedPrecondition, Internal, PermissionDenied
+from utils.rpc.errors import FailedPrecondition, Internal, PermissionDenied, ServiceError
 
 log = get_logger()
 
 _CALLERS: Final = {CallerRole.OWNER: (OPERATOR, BACK_OFFICE), CallerRole.CUSTOMER: (ORCHESTRATOR,)}
-
-
-class RuleFailed(Internal):
-    """A rule has a bug, so the change was not proposed. Unlike a refused change, it can succeed after a fix."""
+_REFUSALS: Final = (ChangeRefusedError, ServiceError)
 
 
 class OrderChanger:
@@ -49,7 +45,7 @@ class OrderChanger:
         """Makes the change. `context` is None for background work.
 
         Raises NotFound, FailedPrecondition if the change is refused, ResourceExhausted if the queue is full, and
-        RuleFailed.
+        Internal if a rule has a bug. The change was then not proposed, and can succeed after a fix.
         """
         await self._replica.confirm_leadership(context)
         if isinstance(change, Erase):
@@ -58,21 +54,9 @@ class OrderChanger:
         change = self._replica.texts.seal_change(change, order_id)
         while True:
             record, is_archived = await self._current(order_id)
-            at_ms = now_ms()
-            cause = Cause(record.changed_index + 1, at_ms, operator, self._machine.next_level)
-            with _rule_errors(record, change):
-                change.check(record)
-                if not self._has_effect(record, change, cause):
-                    return commands.Changed(record, is_new=False)
-            bounds = None if change.is_always_accepted else self._replica.bounds
-            out_of_memory = self._machine.out_of_memory()
-            if out_of_memory and not change.is_always_accepted:
-                raise queue_full(out_of_memory)
-            with _rule_errors(record, change):
-                archived = change.logged(record) if is_archived else None
-                command = commands.ChangeOrder(order_id, change, at_ms, operator, bounds, archived)
-                self._machine.dry_run(log_format.encode(command), [archived or record])
-            match await self._replica.propose(command, context):
+            with _rule_errors(record):
+                outcome = await self._propose(record, change, operator, context, is_archived=is_archived)
+            match outcome:
                 case queue_commands.Full() as full:
                     raise queue_full(full)
                 case commands.ChangeRefused(refused, why):
@@ -94,6 +78,23 @@ class OrderChanger:
                 self._replica.leading_term()
             await self._replica.wakeups.wait(completion_of(record.order_id), remaining_s(deadline))
         return record
+
+    async def _propose(
+        self, record: ShopRecord, change: Change, operator: str, context: CallContext | None, *, is_archived: bool
+    ) -> commands.ChangeResult:
+        """Proposes nothing if the change has no effect. Raises ChangeRefusedError and ServiceError."""
+        at_ms = now_ms()
+        change.check(record)
+        cause = Cause(record.changed_index + 1, at_ms, operator, self._machine.next_level)
+        if not self._has_effect(record, change, cause):
+            return commands.Changed(record, is_new=False)
+        bounds = None if change.is_always_accepted else self._replica.bounds
+        if bounds is not None and (out_of_memory := self._machine.out_of_memory()):
+            return out_of_memory
+        archived = change.logged(record) if is_archived else None
+        command = commands.ChangeOrder(record.order_id, change, at_ms, operator, bounds, archived)
+        result: commands.ChangeResult = await self._replica.propose(command, context)
+        return result
 
     def _has_effect(self, record: ShopRecord, change: Change, cause: Cause) -> bool:
         """Compares plain texts, because a repeated one may be stored in another form. Raises ChangeRefusedError."""
@@ -155,16 +156,15 @@ def _awaits_executors(record: ShopRecord) -> bool:
 
 
 @contextlib.contextmanager
-def _rule_errors(record: ShopRecord, change: Change) -> Iterator[None]:
+def _rule_errors(record: ShopRecord) -> Iterator[None]:
     try:
-        yield
+        with contained(ORDER_QUEUE, record.order_id, passes=lambda error: isinstance(error, _REFUSALS)):
+            yield
     except ChangeRefusedError as error:
         raise _refusal(record, str(error)) from None
-    except Exception as error:
-        count("order_queue.alarms")
-        log.exception("alarm: a rule failed, so the change was refused", order_id=record.order_id, change=change.name)
-        message = f"order {record.number} was not changed, because of a bug: see the queue's log"
-        raise RuleFailed(message, reported="true") from error
+    except Internal as error:
+        message = f"order {record.number} was not changed, because of a bug: {error.message}"
+        raise Internal(message, **error.metadata) from error
 
 
 def _refusal(record: ShopRecord, cause: str) -> FailedPrecondition:

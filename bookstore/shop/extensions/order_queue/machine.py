@@ -38,6 +38,7 @@ class ShopMachine(QueueMachine):
     """The queue's state, with bills, email and the ledger. An order with open work is not evicted."""
 
     record_type = ShopRecord
+    state_format = SNAPSHOT
 
     def __init__(self, *, ageing: int = 0, memory_mib: int = DEFAULT_MIB) -> None:
         super().__init__(ageing=ageing, memory_mib=memory_mib)

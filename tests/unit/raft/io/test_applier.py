@@ -13,7 +13,7 @@ from tests.support.journal import Journal
 from tests.unit.raft.io.disks import HeldStorage, break_call, entry, storage_in
 from utils.raft.core.core import RaftCore
 from utils.raft.core.messages import RaftSnapshot
-from utils.raft.errors import ProposalRefusedError
+from utils.raft.errors import ProposalRefusedError, SnapshotFailedError
 from utils.raft.io.applier import Applier
 from utils.raft.io.proposals import Proposals
 from utils.raft.io.snapshots import SnapshotSchedule
@@ -106,13 +106,34 @@ async def test_a_failed_snapshot_write_or_sync_exits_the_process_before_the_log_
     assert storage.read_snapshot() == RaftSnapshot()
 
 
-async def test_a_state_that_is_not_bytes_is_not_blamed_on_the_disk(
-    harness: Harness, monkeypatch: pytest.MonkeyPatch
+def _raise_key_error(*_: object) -> None:
+    raise KeyError
+
+
+@pytest.mark.parametrize(
+    ("method", "bug", "cause"),
+    [
+        ("snapshot", lambda: "text", "TypeError"),
+        ("snapshot", _raise_key_error, "KeyError"),
+        ("capture", lambda: _raise_key_error, "KeyError"),
+        ("check_snapshot", _raise_key_error, "KeyError"),
+    ],
+)
+async def test_a_snapshot_that_fails_keeps_the_log_and_is_reported_until_a_later_one_succeeds(
+    harness: Harness, held: HeldStorage, method: str, bug: Callable[..., object], cause: str
 ) -> None:
-    monkeypatch.setattr(harness.machine, "snapshot", lambda: "text")
-    with pytest.raises(TypeError, match="must return bytes, not str"):
+    harness.machine.dry_run = harness.machine.check_snapshot = lambda _: None
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(harness.machine, method, bug, raising=False)
         harness.apply(20)
-    assert not harness.is_saving()
+        with pytest.raises(SnapshotFailedError, match=cause):
+            await harness.applier.save_snapshot()
+    assert harness.core_calls.empty()
+    assert f"cannot take a snapshot, because of an unexpected {cause}" in harness.applier.snapshots.problem()
+    harness.apply(20)
+    held.let.release()
+    assert await harness.core_calls.get() == 38
+    assert not harness.applier.snapshots.problem()
 
 
 async def test_a_capturing_machine_is_encoded_in_a_thread_while_entries_are_applied(tmp_path: Path) -> None:

@@ -1,6 +1,7 @@
 """The outcomes of proposals. The core is real, and the test simulates the rest of the cluster."""
 
 import asyncio
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -8,7 +9,13 @@ import pytest
 from tests.support.waiting import TIMEOUT_S
 from tests.unit.raft.core.support import Bench
 from utils.raft.core.core import RaftCore
-from utils.raft.errors import NotLeaderError, OutcomeUnknownError, ProposalDroppedError, ProposalRefusedError
+from utils.raft.errors import (
+    CommandFailedError,
+    NotLeaderError,
+    OutcomeUnknownError,
+    ProposalDroppedError,
+    ProposalRefusedError,
+)
 from utils.raft.io import proposals as module
 from utils.raft.io.proposals import Proposal, Proposals
 
@@ -133,3 +140,27 @@ async def test_a_batch_is_bounded_in_bytes_but_holds_one_command_at_least() -> N
     assert [len(proposal.command) for proposal in proposals.take(80)] == [100]
     assert proposals.take(80) == [added[-1]]
     assert proposals.take(80) == []
+
+
+async def test_a_command_that_fails_its_dry_run_stays_out_of_the_log_and_the_others_enter_it() -> None:
+    machine = SimpleNamespace(dry_run=lambda command: {b"good": None}[command], check_snapshot=lambda _: None)
+    core, proposals = _leader(), Proposals(module.trial_of(machine, "counter"))
+    bad = proposals.add(b"bad", None)
+    proposals.add(b"good", None)
+    proposals.propose(core, None)
+    with pytest.raises(CommandFailedError, match="counter raised KeyError"):
+        await bad.future
+    assert [entry.data for entry in core.entries_between(2, core.last_index)] == [b"good"]
+
+
+async def test_a_new_leader_tries_no_command_until_it_has_applied_its_log() -> None:
+    bench = Bench()
+    bench.lead()
+    tried: list[bytes] = []
+    proposals = Proposals(tried.append)
+    proposals.add(b"one", None)
+    proposals.propose(bench.core, None)
+    assert (tried, bench.core.last_index) == ([], 1)
+    bench.accept("b", 1)
+    proposals.propose(bench.core, None)
+    assert (tried, bench.core.last_index) == ([b"one"], 2)

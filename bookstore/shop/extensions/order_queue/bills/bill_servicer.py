@@ -6,7 +6,7 @@ from typing import Final
 
 from bookstore.shop.extensions.order_queue import commands, shop_validation
 from bookstore.shop.extensions.order_queue.bills.read_pace import ReadPace
-from bookstore.shop.extensions.order_queue.change_servicer import RuleFailed, ShopServicer
+from bookstore.shop.extensions.order_queue.change_servicer import ShopServicer
 from bookstore.shop.extensions.order_queue.replica import ShopReplica
 from bookstore.shop.extensions.order_queue.schedule import JobSchedule
 from bookstore.shop.extensions.order_queue.wakeups import BILLS
@@ -21,7 +21,7 @@ from utils.observe.counters import count
 from utils.observe.logging import get_logger
 from utils.pb import billing_pb2 as pb, billing_pb2_grpc
 from utils.rpc.dispatch import CallContext
-from utils.rpc.errors import FailedPrecondition, NotFound, Unavailable
+from utils.rpc.errors import FailedPrecondition, Internal, NotFound, Unavailable
 from utils.rpc.mirror import fields_of, struct_from_proto
 from utils.wire.convert import onward_clock_to_proto
 
@@ -95,7 +95,7 @@ class BillServicer(ShopServicer, billing_pb2_grpc.BillServiceServicer):
         if event is not None:
             try:
                 await self._apply_report(order_id, event, context)
-            except RuleFailed:
+            except Internal:
                 # A step is handed out again. An executor that repeated its reports would soon have no slot for others.
                 if not request.HasField("step"):
                     raise

@@ -6,12 +6,12 @@ An order's age is measured by PostgreSQL's clock, from the time when the complet
 import contextlib
 from typing import Final
 
-from bookstore.shop.extensions.order_queue.change_servicer import OrderChanger, RuleFailed
+from bookstore.shop.extensions.order_queue.change_servicer import OrderChanger
 from bookstore.shop.extensions.order_queue.replica import ShopReplica
 from bookstore.shop.rules.changes.personal_data import EraseAll
 from order_queue.records.record_store import STORE_ERRORS
 from order_queue.replica import RecordLost
-from utils.rpc.errors import FailedPrecondition, ServiceError
+from utils.rpc.errors import FailedPrecondition, Internal, ServiceError
 from utils.runtime.retries import repeat
 
 _DAY_S: Final = 86_400.0
@@ -41,5 +41,5 @@ class Eraser:
         for order_id in due:
             # A lost record and a failed rule have their own alarms, and must not hold up the erasure of other orders.
             # An order that has changed since it was written to PostgreSQL may need its data again.
-            with contextlib.suppress(RecordLost, RuleFailed, FailedPrecondition):
+            with contextlib.suppress(RecordLost, Internal, FailedPrecondition):
                 await self._changer.change(order_id, EraseAll())

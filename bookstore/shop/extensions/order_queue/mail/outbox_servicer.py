@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Iterable
 from typing import Final
 
-from bookstore.shop.extensions.order_queue.change_servicer import RuleFailed, ShopServicer
+from bookstore.shop.extensions.order_queue.change_servicer import ShopServicer
 from bookstore.shop.extensions.order_queue.mail.mail_expiry import MailExpiry
 from bookstore.shop.extensions.order_queue.mail.mail_status import SILENCE_S_MAX, Job, MailStatus
 from bookstore.shop.extensions.order_queue.replica import ShopReplica
@@ -18,7 +18,7 @@ from order_queue.wakeups import loop_time
 from utils.observe.logging import get_logger
 from utils.pb import outbox_pb2 as pb, outbox_pb2_grpc
 from utils.rpc.dispatch import CallContext
-from utils.rpc.errors import FailedPrecondition, InvalidArgument, NotFound, ServiceError
+from utils.rpc.errors import FailedPrecondition, Internal, InvalidArgument, NotFound, ServiceError
 from utils.runtime.retries import repeat
 
 log = get_logger()
@@ -132,7 +132,7 @@ class OutboxServicer(ShopServicer, outbox_pb2_grpc.OutboxServiceServicer):
             for job in await self._expiry.expired():
                 try:
                     await self._finish(job, MailState.UNDELIVERABLE, None)
-                except RuleFailed:
+                except Internal:
                     # Each poll expires email first, so one order would block the whole outbox.
                     continue
                 log.warning("email is undeliverable", order_id=job[0], mail=job[1], why="it has waited for seven days")

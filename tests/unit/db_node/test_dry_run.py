@@ -1,0 +1,48 @@
+"""A command that meets a bug, or that would store what cannot be read back, stays out of the database's log."""
+
+import msgspec
+import pytest
+
+from db_node import database_machine
+from db_node.keyspace import Keyspace
+from db_node.values import StoredValue
+from tests.support.db_node.primary import Primary
+from tests.support.db_node.words import Database
+from tests.support.two_phase_commit.builders import attempt, commit
+from utils.observe import bugs
+from utils.rpc.errors import Internal
+
+
+async def test_a_commit_without_a_code_fails_with_the_name_of_the_field(monkeypatch: pytest.MonkeyPatch) -> None:
+    primary = Primary()
+    primary.db.prepare(attempt())
+    before = primary.db.snapshot()
+    monkeypatch.setattr(Keyspace, "commit", lambda *_: None)
+    with pytest.raises(Internal, match=r"records\[...\].confirmation_code must be `str`, got `null`"):
+        await primary.participant.decide([commit(attempt())])
+    assert (primary.consensus.commands, primary.db.snapshot()) == ([], before)
+    assert f"for order {attempt().order_id}" in bugs.problems()[0]
+
+
+@pytest.mark.parametrize(
+    "bug",
+    [lambda keyspace, *_: keyspace.stored["missing"], lambda keyspace, *_: keyspace._write("stock:Book A", 0.5)],
+    ids=["exception", "wrong type"],
+)
+async def test_a_bug_behind_a_write_fails_only_that_write(bug: object, monkeypatch: pytest.MonkeyPatch) -> None:
+    primary = Primary()
+    before = primary.db.snapshot()
+    monkeypatch.setattr(Keyspace, "decrement", bug)
+    with pytest.raises(Internal):
+        await primary.decrement("Book A", 1)
+    assert (primary.consensus.commands, primary.db.snapshot()) == ([], before)
+    assert await primary.write("stock:Book A", 3) == 2
+
+
+def test_every_part_of_a_snapshot_is_read_back(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(database_machine, "_PART_KEYS", 1)
+    database = Database()
+    database.check_snapshot(database.snapshot())
+    database.keyspace.stored["last"] = StoredValue(0.5, 1)
+    with pytest.raises(msgspec.ValidationError):
+        database.check_snapshot(database.snapshot())
