@@ -20,7 +20,7 @@ REPORTED_FIELD: Final = "reported_at_source"
 
 # A failing order is retried well within this time. After it, the next order that meets the same bug is named instead.
 _ORDER_NAMED_S: Final = 60.0
-# These parts of msgspec's message have only names from the source, as in "Expected `str`, got `null` - at `$.code`".
+# These parts of msgspec's message have only names from the source, as in "Expected `str`, got `None` - at `$.code`".
 _TYPES: Final = re.compile(r"Expected (`[\w |]+`, got `\w+`)")
 _FIELD: Final = re.compile(r" - at `\$\.?([\w.\[\]]+)`$")
 

@@ -210,7 +210,9 @@ async def _check_format_level(shop: SimulatedShop) -> None:
 
 async def _check_status(shop: SimulatedShop) -> None:
     lines = (await shop.status()).splitlines()
-    status = "\n".join(line for line in lines if _REPAIR_NOTICE not in line)
+    # A process lists a bug for some minutes after it has last occurred.
+    notices = (_REPAIR_NOTICE, "raised an unexpected PlantedError")
+    status = "\n".join(line for line in lines if not any(notice in line for notice in notices))
     named = [name for name in (*shop.hosts, POSTGRES) if name in status]
     assert not named, f"status still names {named}, although all faults have ended: {status!r}"
 

@@ -18,7 +18,7 @@ async def test_a_commit_without_a_code_fails_with_the_name_of_the_field(monkeypa
     primary.db.prepare(attempt())
     before = primary.db.snapshot()
     monkeypatch.setattr(Keyspace, "commit", lambda *_: None)
-    with pytest.raises(Internal, match=r"records\[...\].confirmation_code must be `str`, got `null`"):
+    with pytest.raises(Internal, match=r"records\[...\].confirmation_code must be `str`, got `None`"):
         await primary.participant.decide([commit(attempt())])
     assert (primary.consensus.commands, primary.db.snapshot()) == ([], before)
     assert f"for order {attempt().order_id}" in bugs.problems()[0]

@@ -14,6 +14,7 @@ from bookstore.shop.rules.record.shop_record import ShopRecord
 from tests.support.order_queue import words
 from tests.support.order_queue.billing import FIRST, OPENED, PAID, Queue
 from utils.rpc.errors import Internal
+from utils.storage.format_levels import FLOOR_LEVEL
 
 REFUND = events.Refund(events.WHOLE, "ada", "Lost.", restock=True)
 
@@ -45,6 +46,7 @@ async def test_a_bug_in_a_derived_rule_refuses_only_that_change(module: object, 
     if is_evicted:
         queue.archive.records[FIRST] = queue.record
         queue.commit(commands.Adopt(records=(), evicted_ids=(FIRST,)))
+    queue.consensus.apply(queue.machine.activation(FLOOR_LEVEL))
     before = queue.machine.snapshot()
     with pytest.MonkeyPatch.context() as patch:
         break_for_first_order(patch, module, rule)

@@ -11,6 +11,7 @@ import sys
 import threading
 import time
 import weakref
+from collections import defaultdict
 from collections.abc import Callable
 from contextvars import ContextVar
 from pathlib import Path
@@ -29,7 +30,7 @@ from tests.faults.system.world.loop import current_process
 from tests.faults.system.world.releases import CURRENT, Release
 from tests.faults.system.world.system import PROGRAMS, Setup, System
 from utils import config
-from utils.observe import logging, metrics
+from utils.observe import bugs, logging, metrics
 from utils.raft.io import failure, storage
 from utils.raft.io.disk_thread import DiskThread
 from utils.raft.io.node import RaftNode
@@ -148,6 +149,19 @@ async def _until_file_is_lost(_watcher: DiskWatcher, check_exists: Callable[[], 
         return error
 
 
+class _OfThisProcess:
+    """Stands for a module's dictionary, of which each process has its own."""
+
+    def __init__(self) -> None:
+        self._by_process: defaultdict[object, dict[str, object]] = defaultdict(dict)
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._by_process[current_process()], name)
+
+    def __setitem__(self, key: str, value: object) -> None:
+        self._by_process[current_process()][key] = value
+
+
 def _replace_processes(system: System, patch: pytest.MonkeyPatch, release: Release) -> None:
     class SimulatedOs:
         @property
@@ -160,6 +174,8 @@ def _replace_processes(system: System, patch: pytest.MonkeyPatch, release: Relea
 
     patch.setattr(release.own(config), "os", SimulatedOs())
     patch.setattr(release.own(failure), "os", SimulatedOs())
+    if release is CURRENT:
+        patch.setattr(bugs, "_last_seen", _OfThisProcess())
     # A gauge would outlive its simulated process.
     patch.setattr(release.own(metrics), "watch", _nothing)
     patch.setattr(release.own(metrics), "watch_all", _nothing)
