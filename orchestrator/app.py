@@ -8,10 +8,11 @@ from typing import Any
 from flask import Blueprint, Flask, Response, g, request
 from flask.ctx import AppContext
 from flask_cors import CORS
-from werkzeug.exceptions import HTTPException
+from werkzeug.exceptions import HTTPException, InternalServerError
 
 from orchestrator.api.responses import error_response, json_response, problem_response
-from orchestrator.model.problems import Problem
+from orchestrator.checkout import Ticket
+from orchestrator.model.problems import OUTCOME_IS_UNKNOWN_AFTER_BUG, OrderUnconfirmed, Problem
 from orchestrator.routes import Routes
 from orchestrator.web.canned import METRIC_LABELS, PROBLEM
 from utils.api.origins import OWN_ORIGIN, accept_own_origin, origin_patterns
@@ -49,6 +50,8 @@ def create_app(
     app.register_error_handler(Problem, problem_response)
     app.register_error_handler(HTTPException, _http_error)
     app.register_error_handler(Exception, _defect)
+    # Flask logs an exception of an error handler or of `_finish` itself, and then raises this one.
+    app.register_error_handler(InternalServerError, lambda _: _response_after_bug())
     app.before_request(_begin)
     app.after_request(_finish)
     return app
@@ -105,6 +108,14 @@ def _http_error(error: HTTPException) -> Response:
 def _defect(error: Exception) -> Response:
     # The traceback cannot leak card data: it omits local variables, and no exception contains request values.
     log.error("a request failed", exc_info=error, method=request.method, route=_route())
+    return _response_after_bug()
+
+
+def _response_after_bug() -> Response:
+    """A customer whose order may exist needs its id, and must not be led to order again."""
+    ticket: Ticket | None = g.get("ticket")
+    if ticket is not None and ticket.may_have_order:
+        return problem_response(OrderUnconfirmed(OUTCOME_IS_UNKNOWN_AFTER_BUG, order_id=ticket.order_id))
     return json_response(
         error_response("internal", "Something went wrong on our side; your request was not rejected."), status=500
     )

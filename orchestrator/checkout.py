@@ -61,7 +61,7 @@ class Verifier(Protocol):
         """Raises ComponentUnavailable."""
 
 
-@dataclass(frozen=True)
+@dataclass
 class Ticket:
     """The identity and deadlines of one checkout request."""
 
@@ -73,6 +73,12 @@ class Ticket:
     accept_by: Deadline
     wait_until: Deadline
     client: Client = _NO_CLIENT
+    has_called_enqueue: bool = False
+
+    @property
+    def may_have_order(self) -> bool:
+        """Whether the queue may have the order, from this request or from an earlier one with the same key."""
+        return self.keyed or self.has_called_enqueue
 
 
 class CheckoutFlow(OrderLookup):
@@ -124,7 +130,8 @@ class CheckoutFlow(OrderLookup):
         """Returns the queue's record of the accepted or rejected order. An earlier request may have created the record.
 
         ComponentUnavailable means that this request ordered nothing, although an earlier one may have. OrderUnconfirmed
-        means that the outcome is unknown. Any other Problem means that nothing was ordered.
+        means that the outcome is unknown. Any other Problem means that nothing was ordered. Any other exception is a
+        bug, after which only `ticket.may_have_order` holds.
         """
         # With the wrong key, a repeated checkout would get another order id.
         self._require_intact()
@@ -201,6 +208,7 @@ class CheckoutFlow(OrderLookup):
     ) -> OrderRecord:
         """The channel may deliver the order more than once. The queue deduplicates by order id."""
         delivery = self._sealer.seal(sale.request.delivery.encoded(), order.order_id)
+        ticket.has_called_enqueue = True
         with self._long_poll_slot(ticket.waits) as may_wait:
             try:
                 return self._queue.enqueue(
@@ -262,11 +270,7 @@ def _enqueue_problem(sale: Sale, order: QueuedOrder, error: ServiceError) -> pro
     """Says that nothing was ordered only if the queue has refused it, and no earlier delivery can have taken effect."""
     if error.outcome_unknown or not isinstance(error, ResourceExhausted):
         log.warning("enqueue outcome is unknown", order_id=order.order_id, error=error.message)
-        return problems.OrderUnconfirmed(
-            "We do not know yet whether your order was accepted. Please check its status, or repeat the request with "
-            "the same Idempotency-Key, before you order again.",
-            order_id=order.order_id,
-        )
+        return problems.OrderUnconfirmed(problems.OUTCOME_IS_UNKNOWN, order_id=order.order_id)
     over_shop_limit = sale.refusal(order, error)
     if over_shop_limit is not None:
         return over_shop_limit

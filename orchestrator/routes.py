@@ -47,7 +47,7 @@ Probe = Callable[[], dict[str, Component]]
 
 @dataclass
 class Routes:
-    """The Flask views. They set `g.order_id` for the request's log line and span."""
+    """The Flask views. They set `g.order_id` for the request's log line and span, and `g.ticket` for its errors."""
 
     checkout: CheckoutFlow
     cache: CatalogueCache
@@ -234,6 +234,7 @@ class Routes:
             host=environ.get("HTTP_HOST", ""),
         )
         ticket = self.checkout.begin(request.headers.get("Idempotency-Key"), waits=waits, client=client, wait_s=wait_s)
+        g.ticket = ticket
         g.order_id = ticket.order_id
         slot: Slot = environ.get(SLOT) or Slot()
         try:

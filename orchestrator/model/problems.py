@@ -167,6 +167,13 @@ class QueueFull(Problem, status=503, code="queue_full", retry_after_s=5):
     """The queue did not accept the order, because it is full."""
 
 
+OUTCOME_IS_UNKNOWN: Final = (
+    "We do not know yet whether your order was accepted. Please check its status, or repeat the request with "
+    "the same Idempotency-Key, before you order again."
+)
+OUTCOME_IS_UNKNOWN_AFTER_BUG: Final = f"Something went wrong on our side. {OUTCOME_IS_UNKNOWN}"
+
+
 class OrderUnconfirmed(Problem, status=503, code="order_unconfirmed", retry_after_s=2):
     """It is not known whether the order was accepted."""
 

@@ -67,7 +67,7 @@ def test_each_bug_delays_only_its_order_until_it_is_cancelled_or_fixed(
             return http.get(f"/v2/orders/{failing[copies]}").json()
 
         failing = {copies: place(copies).json()["orderId"] for copies in SERVICES}
-        assert place(7).status_code == 500
+        assert place(7).json()["error"]["code"] == "order_unconfirmed"
         assert http.post("/checkout", json=order_body(("Book A", 1))).json()["status"] == "Order Approved"
 
         def names_every_order() -> bool:

@@ -12,6 +12,7 @@ import pytest
 from bookstore.launcher.system import PAGE
 from bookstore.testing.running import RunningSystem
 from orchestrator.catalogue.index.facets import Facet
+from orchestrator.model.problems import OUTCOME_IS_UNKNOWN_AFTER_BUG
 from tests.support.plain_socket import answered
 from tests.support.waiting import TIMEOUT_S
 from utils.api.sample_order import order_body
@@ -107,6 +108,7 @@ def encoded(call: str, headers: dict[str, str], body: bytes = b"") -> bytes:
 def status_of(system: RunningSystem, request: bytes) -> str:
     """Returns "" if the server has reset the connection, as it may do while a refused body is still arriving."""
     response = answered(HOST, system.state.process(PAGE).port, request, TIMEOUT_S)
+    assert OUTCOME_IS_UNKNOWN_AFTER_BUG.encode() not in response, request[:200]
     return response.partition(b" ")[2][:3].decode()
 
 

@@ -773,8 +773,7 @@ components:
       content: *error
     Internal:
       description: |
-        `internal`: an unexpected server error. A checkout may still have been accepted, so retry it only with the same
-        `Idempotency-Key`.
+        `internal`: an unexpected server error. A checkout whose order may exist gets `order_unconfirmed` instead.
       content: *error
     Unavailable:
       description: |

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any
 
+from orchestrator.model.problems import OUTCOME_IS_UNKNOWN_AFTER_BUG
 from tests.support.chaos.history import Exchange, PaymentMethod, Purchase, Recorder, Route
 from tests.support.shop import bank_transfer_body
 from utils.api.sample_order import expiration, order_body
@@ -74,13 +75,15 @@ class ShopClient:
         status, body = self._send(http_request, timeout_s)
         error = body.get("error") or {}
         reasons = body.get("reasons") or error.get("reasons") or ()
+        # The checker accepts an unconfirmed order as the result of a fault, but it must not accept a bug.
+        has_met_bug = error.get("message") == OUTCOME_IS_UNKNOWN_AFTER_BUG
         exchange = Exchange(
             key=key,
             route=route,
             sent_at_s=sent_at_s,
             answered_at_s=self._recorder.now_s(),
             http_status=status,
-            error_code=error.get("code", ""),
+            error_code="internal" if has_met_bug else error.get("code", ""),
             order_id=body.get("orderId", ""),
             order_status=body.get("status", ""),
             reason_codes=tuple(reason["code"] for reason in reasons),

@@ -221,6 +221,30 @@ def test_an_internal_error_is_500_in_the_error_format_and_leaks_no_detail(shop: 
     assert "127.0.0.1" not in response.get_data(as_text=True)
 
 
+@pytest.mark.parametrize("path", ["/checkout", "/v2/checkout"])
+@pytest.mark.parametrize("bug", ["in the queue", "in the response", "after the response"])
+def test_a_bug_after_the_enqueue_leaves_the_order_unconfirmed(
+    shop: AppOnFakes, monkeypatch: pytest.MonkeyPatch, path: str, bug: str
+) -> None:
+    if bug == "in the queue":
+        shop.queue.after = fail_first(1, "enqueue", Internal("Enqueue failed", reported="true"))
+    elif bug == "in the response":
+        monkeypatch.setattr("orchestrator.routes.json_response", None)
+    else:
+        shop.app.after_request(lambda response: 1 / 0 if response.status_code == 200 else response)
+    response = shop.post(path)
+    assert (response.status_code, response.get_json()["error"]["code"]) == (503, "order_unconfirmed")
+    assert list(shop.queue.records) == [response.get_json()["orderId"]]
+
+
+def test_a_repeated_checkout_that_meets_a_bug_gets_the_id_of_the_first_order(shop: AppOnFakes) -> None:
+    first = shop.post(headers={"Idempotency-Key": "key"})
+    shop.queue.before = fail_first(10**9, "get_order", Internal("GetOrder failed", reported="true"))
+    response = shop.post(headers={"Idempotency-Key": "key"})
+    assert response.get_json()["error"]["code"] == "order_unconfirmed"
+    assert response.get_json()["orderId"] == first.get_json()["orderId"]
+
+
 BAD_BODIES: dict[str, tuple[int, str, dict[str, Any]]] = {
     "no body": (400, "body_invalid", {"data": b"", "content_type": "application/json"}),
     "no object": (400, "body_invalid", {"data": b"[]", "content_type": "application/json"}),
