@@ -15,6 +15,7 @@ from bookstore.operation.servers import State
 from utils.api import plain_http
 from utils.cluster.node_status import ask_each
 from utils.cluster.topology import ORCHESTRATOR, VERIFICATION_SERVICES
+from utils.observe.endless_loops import BEGIN_EVENT, DUMP_HEADING
 from utils.pb.introspection_pb2 import GetCountersRequest, GetCountersResponse
 from utils.pb.introspection_pb2_grpc import IntrospectionServiceStub
 from utils.rpc.channel import StubChannel
@@ -29,6 +30,11 @@ _HEALTH: Final = {
     State.LATE: Cell("does not respond in time", "red"),
     State.DOWN: Cell("down", "red"),
 }
+# Such a process cannot be asked, and this container cannot read its log.
+_ABOUT_LATE: Final = (
+    f"If a process does not respond because of an endless loop, its log has the file and line after `{BEGIN_EVENT}` "
+    f"or `{DUMP_HEADING}`."
+)
 
 
 class _Process(NamedTuple):
@@ -51,6 +57,8 @@ async def show(data_directory: Path, clusters: dict[str, list[str]], participant
         probes.append(_probe_orchestrator(orchestrator))
     processes = await asyncio.gather(*probes)
     _print_processes(processes)
+    if any(process.state is State.LATE for process in processes):
+        print(_ABOUT_LATE)
     growths = {process.name: process.growth for process in processes if process.growth}
     for line in grown_timeouts.lines(growths, names={process.address: process.name for process in processes}):
         print(line)

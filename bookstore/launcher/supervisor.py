@@ -14,6 +14,7 @@ import psutil
 
 from bookstore.launcher.environment import with_own
 from bookstore.launcher.exit_reason import FormatCommand, plain_command, problem_of
+from bookstore.launcher.hang_reason import hang_of
 from bookstore.launcher.health import Prober
 from bookstore.launcher.log_files import older_part
 from bookstore.launcher.system import ProcessSpec, environment_now
@@ -50,7 +51,7 @@ class Supervised:
     healthy: bool = False
     restarts: int = 0
     exit_status: int | None = None
-    # Why the process exited, and how to fix that. This text is cleared when the process is healthy again.
+    # Why the process exited or hangs, and how to fix that. This text is cleared when the process is healthy again.
     problem: str = ""
     process: asyncio.subprocess.Process | None = field(default=None, repr=False)
     # While this event is cleared, the supervisor does not restart the process.
@@ -58,6 +59,10 @@ class Supervised:
     on_signal: Callable[[], None] = field(default=lambda: None, repr=False)
     # Under `make dev`, the process has exited with an exception, and stays down until `reload`.
     awaits_save: bool = field(default=False, init=False)
+    # The size of the log at the latest start.
+    log_position: int = field(default=0, init=False, repr=False)
+    # The latest result of `hang_of`.
+    hang: str = field(default="", init=False, repr=False)
     # See `Supervisor.replaced`.
     runs_elsewhere: bool = field(default=False, init=False)
     # This event is set from `reload` until the next start.
@@ -227,7 +232,7 @@ class Supervisor:
         supervised.outdated.clear()
         try:
             with self.log_of(supervised).open("ab") as log:
-                began_at = log.tell()
+                supervised.log_position = log.tell()
                 process = await asyncio.create_subprocess_exec(
                     *supervised.spec.command,
                     env=environment_now(supervised.spec),
@@ -251,15 +256,15 @@ class Supervisor:
         supervised.pid, supervised.healthy = None, False
         self._probe_now()
         if not supervised.outdated.is_set():
-            self._record_exit(supervised, status, began_at)
+            self._record_exit(supervised, status)
         return True
 
-    def _record_exit(self, supervised: Supervised, status: int, log_position: int) -> None:
+    def _record_exit(self, supervised: Supervised, status: int) -> None:
         supervised.exit_status = status
         supervised.restarts += 1
         # PostgreSQL aborts after a PANIC. Other signals come from outside, so the log does not explain them.
         if status > 0 or status == -signal.SIGABRT:
-            output = _written_after(log_position, self.log_of(supervised))
+            output = _written_after(supervised.log_position, self.log_of(supervised))
             supervised.problem = problem_of(supervised.spec, output, self._format_command)
         is_service = supervised.name in self.processes and supervised.spec.probe != "postgres"
         supervised.awaits_save = self.waits_for_saves and is_service and status in _STATUSES_OF_BUGS
@@ -277,6 +282,7 @@ class Supervisor:
                 self._on_change()
                 if not healthy:
                     self._probe_now()
+            self._record_hang(supervised)
             interval_s = PROBE_INTERVAL_S_DEGRADED if healthy else PROBE_INTERVAL_S_STARTING
             if self.all_healthy:
                 interval_s = PROBE_INTERVAL_S_STEADY
@@ -286,6 +292,17 @@ class Supervisor:
                 # All probes are due at the same times, so that each process wakes only once for them.
                 async with asyncio.timeout(interval_s - loop.time() % interval_s):
                     await next_probes.wait()
+
+    def _record_hang(self, supervised: Supervised) -> None:
+        hang = ""
+        if supervised.pid is not None and not supervised.healthy and not supervised.runs_elsewhere:
+            hang = hang_of(supervised.name, _written_after(supervised.log_position, self.log_of(supervised)))
+        if hang != supervised.hang:
+            # The end of a hang must not clear an exit reason.
+            if hang or supervised.problem == supervised.hang:
+                supervised.problem = hang
+            supervised.hang = hang
+            self._on_change()
 
     def _probe_now(self) -> None:
         """Probes every process, because the failure of one may affect the others."""

@@ -3,6 +3,8 @@
 import shutil
 import subprocess
 import sys
+from collections.abc import Iterable
+from functools import partial
 from pathlib import Path
 
 import httpx
@@ -35,26 +37,28 @@ BUGS = {
 SERVICES = {4: "order_executor", 5: "database", 6: "payment"}
 
 
-def copy_with_bugs(folder: Path) -> None:
+def copy_with_bugs(folder: Path, bugs: Iterable[tuple[str, str, str]], statement: str) -> None:
     for package in PACKAGES:
         shutil.copytree(ROOT / package, folder / package)
-    for file, line, condition in BUGS.values():
+    for file, line, condition in bugs:
         source = (folder / file).read_text()
         assert source.count(line) == 1, file
-        (folder / file).write_text(source.replace(line, f"{line}        if {condition}:\n            raise KeyError\n"))
+        (folder / file).write_text(source.replace(line, f"{line}        if {condition}:\n            {statement}\n"))
+
+
+def output_of(system: RunningSystem, *words: str) -> str:
+    command = [sys.executable, "-m", "bookstore", "--data-dir", str(system.data_directory), *words]
+    return subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True, timeout=60).stdout
 
 
 def test_each_bug_delays_only_its_order_until_it_is_cancelled_or_fixed(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     code = tmp_path / "code"
-    copy_with_bugs(code)
+    copy_with_bugs(code, BUGS.values(), "raise KeyError")
     monkeypatch.chdir(code)
     system = RunningSystem(tmp_path / "data", FIXED_PAYMENT_OUTCOMES | WITHOUT_MODEL)
-
-    def bookstore(*words: str) -> str:
-        command = [sys.executable, "-m", "bookstore", "--data-dir", str(system.data_directory), *words]
-        return subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True, timeout=60).stdout
+    bookstore = partial(output_of, system)
 
     with system, httpx.Client(base_url=system.orchestrator_url, timeout=60, trust_env=False) as http:
         set_stock(system, {"Book A": 100})
@@ -90,3 +94,20 @@ def test_each_bug_delays_only_its_order_until_it_is_cancelled_or_fixed(
         eventually(lambda: state_of(6)["status"] == "Order Approved", lambda: str(state_of(6)), 60)
         assert stock(system)["Book A"] == 100 - 1 - 6
         assert "Mismatches: 0" in bookstore("audit")
+
+
+def test_status_and_the_log_name_the_line_of_an_endless_loop(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    code = tmp_path / "code"
+    loop = "while True: pass"
+    copy_with_bugs(code, [BUGS[6]], loop)
+    monkeypatch.chdir(code)
+    file = BUGS[6][0]
+    line = [each.strip() for each in (code / file).read_text().splitlines()].index(loop) + 1
+
+    with RunningSystem(tmp_path / "data", FIXED_PAYMENT_OUTCOMES | WITHOUT_MODEL) as system:
+        url = f"{system.orchestrator_url}/v2/checkout"
+        httpx.post(url, json=order_body(("Book A", 6)), timeout=60, trust_env=False).raise_for_status()
+        status = partial(output_of, system, "status")
+        eventually(lambda: Containing(PAYMENT, "endless loop", f"{file}:{line}") in status().splitlines(), status, 60)
+        assert f'{file}", line {line}' in output_of(system, "logs", PAYMENT)
+        psutil.Process(system.pid(PAYMENT)).kill()

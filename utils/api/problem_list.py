@@ -14,7 +14,7 @@ from collections.abc import Awaitable, Callable
 from typing import Any, Final
 
 from utils.api import launcher_token
-from utils.observe import bugs
+from utils.observe import bugs, endless_loops
 from utils.runtime.delays import Growth
 
 PATH: Final = "/internal/problems"
@@ -33,7 +33,7 @@ def with_problem_list(app: _Application, token: str = "", problem: Callable[[], 
 
     async def serve(scope: dict[str, Any], receive: object, send: _Send) -> None:
         if scope["path"] == PATH and _may_read(scope, token):
-            await _send_json(send, [*filter(None, [problem()]), *bugs.problems()])
+            await _send_json(send, [*filter(None, [problem()]), *endless_loops.problems(), *bugs.problems()])
             return
         try:
             await app(scope, receive, send)

@@ -8,6 +8,8 @@ from typing import Any, Final, Self
 from urllib.parse import unquote_to_bytes
 from wsgiref.types import WSGIApplication, WSGIEnvironment
 
+from utils.observe import endless_loops
+
 Receive = Callable[[], Awaitable[dict[str, Any]]]
 Send = Callable[[dict[str, Any]], Awaitable[None]]
 
@@ -78,6 +80,7 @@ def environ(scope: dict[str, Any], body: bytes) -> WSGIEnvironment:
     return variables
 
 
+@endless_loops.watched()
 def run_app(app: WSGIApplication, variables: WSGIEnvironment) -> WsgiResponse:
     started: list[tuple[str, list[tuple[str, str]]]] = []
 

@@ -25,7 +25,7 @@ class ProcessState(msgspec.Struct, frozen=True):
     pid: int | None
     healthy: bool
     restarts: int
-    # Why the process exited, and how to fix that. This text is cleared when the process is healthy again.
+    # Why the process exited or hangs, and how to fix that. This text is cleared when the process is healthy again.
     problem: str = ""
 
 

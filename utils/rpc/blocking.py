@@ -10,6 +10,8 @@ from typing import Any, ParamSpec, Protocol, TypeVar
 
 import uvloop
 
+from utils.observe.endless_loops import watch_event_loop
+
 
 class Closable(Protocol):
     async def close(self) -> None: ...
@@ -60,6 +62,7 @@ class BlockingRuntime:
         self._thread = threading.Thread(target=self._loop.run_forever, name="rpc", daemon=True)
         self._thread.start()
         self._opened = AsyncExitStack()
+        self._watch = self.submit(watch_event_loop())
 
     def open(self, kind: Callable[_P, _Opened], *arguments: _P.args, **options: _P.kwargs) -> _Opened:
         """Creates a channel or a client on the loop, as gRPC requires. `close` calls its `close` method."""
@@ -91,6 +94,7 @@ class BlockingRuntime:
 
     def close(self) -> None:
         """Closes what `open` has created, and stops the loop. Close any other channels first."""
+        self._watch.cancel()
         self.run(self._opened.aclose())
         self._loop.call_soon_threadsafe(self._loop.stop)
         self._thread.join()

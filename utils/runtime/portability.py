@@ -16,6 +16,8 @@ import socket
 import struct
 import subprocess
 import sys
+import threading
+import time
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
@@ -200,6 +202,16 @@ def stay_on_one_of_two_cores() -> None:
             cores = os.sched_getaffinity(0)
             if len(cores) == 2:
                 os.sched_setaffinity(0, {max(cores)})
+
+
+def cpu_clock_of_this_thread() -> int | None:
+    """Returns a clock for `time.clock_gettime`, which any thread may read.
+
+    macOS has no such clock. There the process's clock stands in for the main thread's, and other threads have none.
+    """
+    if sys.platform == "linux" and hasattr(time, "pthread_getcpuclockid"):
+        return time.pthread_getcpuclockid(threading.get_ident())
+    return time.CLOCK_PROCESS_CPUTIME_ID if threading.current_thread() is threading.main_thread() else None
 
 
 def localhost_listens(port: int) -> bool:

@@ -1,19 +1,15 @@
 """The supervisor restarts processes that exit, and leaves no process running when it stops."""
 
-import asyncio
 import os
 import signal
-import sys
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator
 from pathlib import Path
 from unittest.mock import Mock
 
 import psutil
 import pytest
 
-from bookstore.launcher.supervisor import Supervised, Supervisor
-from bookstore.launcher.system import ProcessSpec
-from tests.integration.bookstore.fake_prober import WAIT_S, FakeProber
+from tests.integration.bookstore.watched_supervisor import Watched
 from tests.support.platforms import needs_linux
 
 SLEEPER = "import time; print('up', flush=True); time.sleep(600)"
@@ -26,28 +22,6 @@ while os.fstat(2).st_size > 4_096:
     time.sleep(0.01)
 sys.exit("last line")
 """
-
-
-class Watched:
-    """A supervisor that lets a test wait for its state to change."""
-
-    def __init__(self, directory: Path, **programs: str) -> None:
-        self._changed = asyncio.Event()
-        specs = [
-            ProcessSpec(name, (sys.executable, "-c", program), dict(os.environ), 1, "grpc")
-            for name, program in programs.items()
-        ]
-        self.prober = FakeProber()
-        self.supervisor = Supervisor(specs, directory, self.prober, self._changed.set)
-
-    def __getitem__(self, name: str) -> Supervised:
-        return self.supervisor.processes[name]
-
-    async def until(self, condition: Callable[[], bool]) -> None:
-        async with asyncio.timeout(WAIT_S):
-            while not condition():
-                await self._changed.wait()
-                self._changed.clear()
 
 
 @pytest.fixture
