@@ -96,18 +96,22 @@ def test_each_bug_delays_only_its_order_until_it_is_cancelled_or_fixed(
         assert "Mismatches: 0" in bookstore("audit")
 
 
-def test_status_and_the_log_name_the_line_of_an_endless_loop(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize(
+    ("copies", "process"), [(6, PAYMENT), (7, "order_queue")], ids=["on a worker thread", "on the event loop"]
+)
+def test_status_and_the_log_name_the_line_of_an_endless_loop(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, copies: int, process: str
+) -> None:
     code = tmp_path / "code"
     loop = "while True: pass"
-    copy_with_bugs(code, [BUGS[6]], loop)
+    copy_with_bugs(code, [BUGS[copies]], loop)
     monkeypatch.chdir(code)
-    file = BUGS[6][0]
+    file = BUGS[copies][0]
     line = [each.strip() for each in (code / file).read_text().splitlines()].index(loop) + 1
 
     with RunningSystem(tmp_path / "data", FIXED_PAYMENT_OUTCOMES | WITHOUT_MODEL) as system:
         url = f"{system.orchestrator_url}/v2/checkout"
-        httpx.post(url, json=order_body(("Book A", 6)), timeout=60, trust_env=False).raise_for_status()
+        httpx.post(url, json=order_body(("Book A", copies)), timeout=60, trust_env=False)
         status = partial(output_of, system, "status")
-        eventually(lambda: Containing(PAYMENT, "endless loop", f"{file}:{line}") in status().splitlines(), status, 60)
-        assert f'{file}", line {line}' in output_of(system, "logs", PAYMENT)
-        psutil.Process(system.pid(PAYMENT)).kill()
+        eventually(lambda: Containing(process, "endless loop", f"{file}:{line}") in status().splitlines(), status, 60)
+        assert f'{file}", line {line}' in output_of(system, "logs", process)

@@ -1,7 +1,7 @@
 """Names the line at which a thread keeps computing, because it may be in an endless loop. The thread is not stopped.
 
-A watchdog thread looks at each *job*: a turn of an event loop, or an HTTP request. It counts the CPU time of the job's
-thread, so a process that is paused, starved or waiting is never blamed.
+A watchdog thread looks at each *job*: a turn of an event loop, or another thread's short task, such as an HTTP request.
+It counts the CPU time of the job's thread, so a process that is paused, starved or waiting is never blamed.
 
 | the job | the log gets |
 |---|---|
@@ -127,7 +127,8 @@ def _look_at(job: _Job) -> None:
     job.frames = frames
     if lasting:
         report = LongComputation("this may be an endless loop").with_traceback(_traceback_of(lasting))
-        _reported[job] = f"may be in an endless loop: it is in a {bugs.describe(report)}. See its log."
+        place = bugs.describe(report).removeprefix(f"{LongComputation.__name__} at ")
+        _reported[job] = f"may be in an endless loop at {place}. See its log."
         log.warning(BEGIN_EVENT, exc_info=report)
 
 

@@ -14,7 +14,7 @@ from grpc_reflection.v1alpha import reflection
 from utils.config import ConfigError, from_environment
 from utils.identity.certificate import Certificate
 from utils.identity.spiffe import Identity
-from utils.observe import bugs, tracing
+from utils.observe import bugs, endless_loops, tracing
 from utils.observe.counters import count, counters
 from utils.observe.logging import get_logger
 from utils.pb import introspection_pb2, introspection_pb2_grpc, multiplex_pb2, multiplex_pb2_grpc
@@ -271,7 +271,7 @@ class _Introspection(introspection_pb2_grpc.IntrospectionServiceServicer):
 
     async def GetCounters(self, request: Any, context: CallContext) -> introspection_pb2.GetCountersResponse:
         texts = [source() for source in self.sources]
-        found = [text for text in texts if text] + bugs.problems()
+        found = [text for text in texts if text] + endless_loops.problems() + bugs.problems()
         growth = timeout_growth()
         return introspection_pb2.GetCountersResponse(
             node_id=self._node_id,

@@ -10,6 +10,7 @@ from types import MappingProxyType
 from typing import Any, Generic, Protocol, TypeVar
 
 from utils.clocks.history import PAYMENT, EventHistory
+from utils.observe import endless_loops
 from utils.raft.io.failure import DISK_FAILED, INVARIANT_BROKEN, end_process
 from utils.rpc.batching import Batcher
 from utils.rpc.containment import contained
@@ -353,6 +354,7 @@ class JournalledParticipant(Generic[Work]):
     def _busy_s(self) -> float:
         return 0.0 if self._busy_since is None else asyncio.get_running_loop().time() - self._busy_since
 
+    @endless_loops.watched()
     def _run_and_compare(self, requests: Sequence[Callable[[], Any]]) -> tuple[list[Any], bool]:
         """Returns the results, and whether a row has changed."""
         changes = self._journal.database.total_changes

@@ -26,7 +26,7 @@ from bookstore.shop.extensions.orchestrator.mail.smtp import (
 from bookstore.shop.rules.convert import order_record_from_proto
 from bookstore.shop.rules.record.mail import MailState
 from bookstore.shop.rules.record.withdrawal import Statement
-from utils.observe import bugs
+from utils.observe import bugs, endless_loops
 from utils.observe.logging import get_logger
 from utils.pb import outbox_pb2 as pb
 from utils.rpc.errors import ServiceError
@@ -123,7 +123,7 @@ class Mailer:
         if settings is None or not self._monitor.is_usable.is_set():
             return MailState.WAITING, None
         try:
-            message = await asyncio.to_thread(build, settings)
+            message = await asyncio.to_thread(endless_loops.watched()(build), settings)
             async with self._connections:
                 await self._smtp.send(message, is_still_ours)
         except (InvalidAddressError, RecipientRefusedError) as error:
