@@ -193,8 +193,13 @@ def _rows(journal: bytes) -> Iterator[object]:
     """Yields the decoded rows of a serialized journal. Its bytes depend on SQLite's version and on past deletions."""
     with contextlib.closing(sqlite3.connect(IN_MEMORY)) as database:
         database.deserialize(journal)
-        for order_id, record, prepared in database.execute("SELECT order_id, record, prepared FROM records"):
-            yield order_id, msgspec.msgpack.decode(record, type=Record[Charge]).without_wording(), prepared
-        # Before version 6, a journal lacks the column `below`, which then counts as 0.
-        for order_id, payment, captured, *below in database.execute("SELECT * FROM payments"):
-            yield order_id, msgspec.msgpack.decode(payment, type=CardPayment), captured, below or [0]
+        yield from decoded_rows(database)
+
+
+def decoded_rows(database: sqlite3.Connection) -> Iterator[object]:
+    """Yields the rows of a journal. Raises msgspec.DecodeError or sqlite3.Error."""
+    for order_id, record, prepared in database.execute("SELECT order_id, record, prepared FROM records"):
+        yield order_id, msgspec.msgpack.decode(record, type=Record[Charge]).without_wording(), prepared
+    # Before version 6, a journal lacks the column `below`, which then counts as 0.
+    for order_id, payment, captured, *below in database.execute("SELECT * FROM payments"):
+        yield order_id, msgspec.msgpack.decode(payment, type=CardPayment), captured, below or [0]
