@@ -11,23 +11,23 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import IO, Any, Final
 
-from bookstore.backup import archive, ownership, report, tables
+import pyrage
+
+from bookstore.backup import archive, contents, ownership, report, tables
 from bookstore.backup.concurrency import concurrently
 from bookstore.backup.connections import Connections
+from bookstore.backup.contents import BACK_OFFICE, KEYS
 from bookstore.backup.cut import find_leader, take_cut
 from bookstore.backup.downloads import download_all, release
-from bookstore.backup.ownership import ORDER_ID_KEY, Ownership
-from bookstore.backup.report import FileInTheWayError
+from bookstore.backup.ownership import Ownership
+from bookstore.backup.report import FileInTheWayError, NotReadBackError
 from bookstore.backup.series import dated
 from bookstore.backup.turn import keep_turn, take_turn
 from bookstore.connection import ClusterConnection
-from bookstore.errors import ShopError, UnavailableError
+from bookstore.errors import InvalidInputError, ShopError, UnavailableError
 from bookstore.operation import order_archive
 from utils.identity.permissions import ORDER_EXECUTOR, ORDER_QUEUE
 
-# These files are copied from the data directory. A part has the name of its file.
-KEYS: Final = (ORDER_ID_KEY, "secrets/fraud_key")
-BACK_OFFICE: Final = "back_office/back_office.sqlite"
 ATTEMPTS: Final = 4
 # The orders that waited for a failed attempt run during this time, so no order waits for two attempts.
 RETRY_AFTER_S: Final = 3.0
@@ -64,7 +64,7 @@ def back_up(
     is_dated: bool = False,
     shop: ClusterConnection | None = None,
 ) -> Backup:
-    """Replaces the file atomically. Raises ShopError or OSError, and the file is then unchanged.
+    """Replaces the file atomically, once the new one has been read back. Raises ShopError or OSError otherwise.
 
     Only this shop's backup is replaced. An encrypted file whose shop is unknown is kept under another name, and any
     other file is a reason to refuse.
@@ -75,11 +75,13 @@ def back_up(
     if shop is None:
         with ClusterConnection(queue_nodes=source.addresses[ORDER_QUEUE]) as own:
             return back_up(source, path, recipients, is_dated=is_dated, shop=own)
+    # The shop lacks the owner's secret key, so it reads the file back with one that exists only during this call.
+    own_key = pyrage.x25519.Identity.generate()
     if recipients:
-        recipients = [*recipients, ownership.label(ownership.shop_id(source.data_directory))]
+        recipients = [*recipients, own_key.to_public(), ownership.label(ownership.shop_id(source.data_directory))]
     with _connecting(source, shop) as connections:
         write = functools.partial(_write, source, connections, recipients)
-        return _check_and_write(source, path, write, is_dated=is_dated, shop=shop)
+        return _check_and_write(source, path, write, own_key, is_dated=is_dated, shop=shop)
 
 
 @contextlib.contextmanager
@@ -95,6 +97,7 @@ def _check_and_write(
     source: Source,
     path: Path,
     write: Callable[[IO[bytes]], Awaitable[None]],
+    own_key: Any,
     *,
     is_dated: bool,
     shop: ClusterConnection,
@@ -124,6 +127,8 @@ def _check_and_write(
             file.seek(0)
             file.truncate()
             time.sleep(RETRY_AFTER_S)
+        file.flush()
+        _read_back(partial, own_key)
         if set_aside:
             path.rename(set_aside)
     try:
@@ -131,6 +136,13 @@ def _check_and_write(
     except ShopError as error:
         return Backup(path, status.missing, str(error), set_aside)
     return Backup(path, status.missing, set_aside=set_aside)
+
+
+def _read_back(path: Path, key: Any) -> None:
+    try:
+        contents.verify(path, [key])
+    except InvalidInputError as error:
+        raise NotReadBackError(f"it could not be read back, because {error}") from error
 
 
 def _check_replaceable(path: Path, shop_id: str) -> Path | None:

@@ -26,6 +26,10 @@ class FileInTheWayError(RefusedError):
     """The file that a backup would replace is not one of this shop's backups."""
 
 
+class NotReadBackError(RefusedError):
+    """A restore could not read the new backup, so it was deleted."""
+
+
 def record_backup(shop: ClusterConnection, recorded_up_to: int, path: Path) -> None:
     """`recorded_up_to` is from a `check_archive` that returned before the backup began. Raises ShopError."""
     order_archive.record_backup(shop, recorded_up_to, _as_utf8(location(path)))
@@ -69,6 +73,9 @@ def _explain(error: ShopError | OSError, path: Path) -> str:
         return _about_forgotten_key(error, path.parent)
     if isinstance(error, FileInTheWayError):
         return f"The last backup failed, because {error}."
+    if isinstance(error, NotReadBackError):
+        remedy = "Unless the disk has damaged the file, a bug has stored that data. The earlier backups are kept."
+        return f"The last backup failed: {error}. {remedy}"
     if isinstance(error, ShopError):
         return _about_shop(error)
     if error.filename:

@@ -8,22 +8,22 @@ from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
+import msgspec
 from psycopg.sql import SQL, Identifier
 
-from bookstore.backup import archive, tables
-from bookstore.backup.create import BACK_OFFICE, KEYS
+from bookstore.backup import archive, contents, tables
+from bookstore.backup.contents import BACK_OFFICE, KEYS
 from bookstore.backup.extension import Extension
 from bookstore.backup.ownership import ORDER_ID_KEY
 from bookstore.backup.restored import Restored
 from bookstore.backup.target import Target
 from bookstore.errors import InvalidInputError, RefusedError
-from bookstore.launcher import participants
 from db_node.database_machine import DatabaseMachine
 from order_queue.witnesses import marks_store
-from utils.cluster.topology import NODE_PREFIXES, PAYMENT
 from utils.db_client.keys import OFFICE_TOKENS_PREFIX
 from utils.extensions import load_extension
 from utils.identity.permissions import DB_NODE, ORDER_EXECUTOR, ORDER_QUEUE
+from utils.observe import bugs
 from utils.raft.core.founding import FOUNDING_ID_MAX
 from utils.raft.core.messages import LogBase, RaftSnapshot
 from utils.raft.core.ready import HardState
@@ -31,25 +31,13 @@ from utils.raft.io.log_file import StorageFullError
 from utils.raft.io.storage import FileStorage
 from utils.settings import stored
 from utils.storage.durable_files import create_file, sync_directory
-from utils.storage.format_levels import NEWEST_LEVEL, Stored, version_at
+from utils.storage.format_levels import NEWEST_LEVEL
 from utils.storage.formats import ForeignFormatError, FormatTooNewError
 from utils.two_phase_commit.decision_log import DecisionLog
 
 # An order's number is its index in the queue's log. Customers still have the numbers of the orders that are newer than
 # the backup, and may quote one in a bank transfer. The restored log skips this many indexes, so that none is reused.
 SKIPPED_INDEXES: Final = 100_000
-_HEADER_BYTES: Final = 100
-_SQLITE_USER_VERSION: Final = slice(60, 64)
-# By the name of a backup's part. The queue's version is the shop's level, so it also covers settings and book details.
-_NEWEST_VERSIONS: Final = {
-    ORDER_QUEUE: NEWEST_LEVEL,
-    DB_NODE: version_at(NEWEST_LEVEL, Stored.DATABASE_SNAPSHOT),
-    ORDER_EXECUTOR: version_at(NEWEST_LEVEL, Stored.DECISION_LOG),
-    PAYMENT: version_at(NEWEST_LEVEL, Stored.PAYMENT_JOURNAL),
-    BACK_OFFICE: version_at(NEWEST_LEVEL, Stored.BACK_OFFICE),
-    "order_records": version_at(NEWEST_LEVEL, Stored.ORDER_RECORDS),
-    "covers": version_at(NEWEST_LEVEL, Stored.COVERS),
-}
 
 
 class _Snapshot(NamedTuple):
@@ -57,52 +45,15 @@ class _Snapshot(NamedTuple):
     log_index: int
 
 
-def verify(path: Path, identities: Sequence[Any] = ()) -> archive.Manifest:
-    """Reads the whole archive, and changes nothing. Raises InvalidInputError or OSError."""
-    manifest, _ = _verified_queue(path, identities)
-    return manifest
-
-
-def _verified_queue(path: Path, identities: Sequence[Any]) -> tuple[archive.Manifest, bytes]:
-    """Verifies the archive, and returns its manifest and the queue's snapshot."""
-    headers: dict[str, bytes] = {}
-    queue = b""
-    with archive.reading(path, identities) as (manifest, parts):
-        for name, pieces in parts:
-            if name == ORDER_QUEUE:
-                queue = b"".join(pieces)
-                headers[name] = queue[:_HEADER_BYTES]
-            else:
-                headers[name] = next(pieces, b"")[:_HEADER_BYTES]
-    is_expected = (
-        manifest.clusters.keys() == NODE_PREFIXES.keys()
-        and all(map(participants.is_valid_name, _added_participants(manifest)))
-        and all(name == Path(name).name and name.endswith(".sqlite") for name in manifest.journals.values())
-        and headers.keys() - {BACK_OFFICE, *manifest.tables} == {*KEYS, *manifest.clusters, *manifest.journals}
-    )
-    if not is_expected:
-        raise InvalidInputError(f"{path} does not have the parts that this program needs")
-    for name, header in headers.items():
-        version = manifest.tables[name].schema_version if name in manifest.tables else _version_in(header)
-        if name in _NEWEST_VERSIONS and version > _NEWEST_VERSIONS[name]:
-            raise InvalidInputError(f"{path} has {name} of format {version}: use a later version")
-    return manifest, queue
-
-
-def _added_participants(manifest: archive.Manifest) -> list[str]:
-    return [name for name in manifest.journals if name != PAYMENT]
-
-
-def _version_in(header: bytes) -> int:
-    """Takes the start of an SQLite file or of a snapshot."""
-    if header.startswith(b"SQLite format 3\0"):
-        return int.from_bytes(header[_SQLITE_USER_VERSION])
-    return int.from_bytes(header[:1])
+def check(path: Path, identities: Sequence[Any] = ()) -> archive.Manifest:
+    """Raises ShopError or OSError unless this program could restore the backup, and then read all of it."""
+    _prepare(path, identities)
+    return contents.verify(path, identities)
 
 
 def read_keys(path: Path, identities: Sequence[Any] = ()) -> dict[str, bytes]:
     """Verifies the archive, and returns the shop's keys by file name. Raises InvalidInputError or OSError."""
-    verify(path, identities)
+    contents.check_parts(path, identities)
     with archive.reading(path, identities) as (_, parts):
         return {Path(name).name: b"".join(pieces) for name, pieces in parts if name in KEYS}
 
@@ -116,7 +67,7 @@ def restore(path: Path, target: Target, identities: Sequence[Any] = ()) -> Resto
         restored.without_volume = target.without_volume(manifest.journals)
         return restored
     is_repeated = target.is_unfinished()
-    with target.claimed(manifest.sample_books, backup_id, _added_participants(manifest)) as database_url:
+    with target.claimed(manifest.sample_books, backup_id, contents.added_participants(manifest)) as database_url:
         restored.without_volume = target.without_volume(manifest.journals)
         try:
             with _refusing_unreadable(path):
@@ -163,10 +114,21 @@ def _prepare(path: Path, identities: Sequence[Any]) -> tuple[Restored, _Snapshot
 
     Only the queue's state tells whether the backup was made with the shop, so it is read before anything is written.
     """
-    manifest, state = _verified_queue(path, identities)
+    state = b""
+
+    def keep_queue(_manifest: archive.Manifest, name: str, pieces: Iterator[bytes]) -> None:
+        nonlocal state
+        if name == ORDER_QUEUE:
+            state = contents.joined(pieces)
+
+    # `verify` would also refuse a bad row of payment, which can rebuild its journal. The owner may have no other file.
+    manifest = contents.check_parts(path, identities, keep_queue)
     restored = Restored(manifest)
-    with _refusing_unreadable(path):
-        state, index = restored_queue(state, manifest.clusters[ORDER_QUEUE].index, restored)
+    try:
+        with _refusing_unreadable(path):
+            state, index = restored_queue(state, manifest.clusters[ORDER_QUEUE].index, restored)
+    except msgspec.DecodeError as error:
+        raise contents.undecodable(path, {ORDER_QUEUE: bugs.describe(error)}) from error
     return restored, _Snapshot(state, index)
 
 
@@ -200,7 +162,7 @@ async def _restore(
                 raise has_a_shop
             for name, pieces in parts:
                 if name == DB_NODE:
-                    database = restored_database(b"".join(pieces), is_live=is_live)
+                    database = restored_database(contents.joined(pieces), is_live=is_live)
                     _write_cluster(target, name, _Snapshot(database, manifest.clusters[name].index), manifest)
                 elif name == ORDER_QUEUE:
                     _write_cluster(target, name, queue, manifest)

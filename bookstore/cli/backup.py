@@ -75,7 +75,7 @@ def add_parser(commands: Commands) -> None:
         "--identity", type=Path, metavar="FILE", help="the secret key of an encrypted backup, or - for standard input"
     )
     only = parser.add_mutually_exclusive_group()
-    only.add_argument("--check", action="store_true", help="only verify the file")
+    only.add_argument("--check", action="store_true", help="only verify the file, and decode its data")
     only.add_argument("--records", action="store_true", help="only put lost orders and covers into the running shop")
 
 
@@ -286,7 +286,7 @@ def _restore(data_directory: Path, arguments: argparse.Namespace) -> None:
     with exit_on(*_ERRORS, prefix="Nothing was restored: "):
         identities = keys.read_identities(arguments.identity) if arguments.identity else []
         if arguments.check:
-            manifest = restore.verify(arguments.file, identities)
+            manifest = restore.check(arguments.file, identities)
             print(f"The backup of {manifest.created_at:%Y-%m-%d %H:%M} UTC is complete and undamaged.")
         elif arguments.records:
             counts = restore.restore_records(arguments.file, data_directory, _database_url(data_directory), identities)

@@ -18,11 +18,11 @@ import pytest
 import yaml
 
 from bookstore import connection
-from bookstore.backup import archive, create, keys, report, schedule, series
+from bookstore.backup import archive, contents, create, keys, report, schedule, series
 from bookstore.cli import backup
 from bookstore.launcher.backups import LocalBackups, earlier_default_folder
 from bookstore.operation import dates
-from bookstore.shop.errors import UnavailableError
+from bookstore.shop.errors import InvalidInputError, UnavailableError
 from deploy.compose_file import ROOT
 from tests.support.bookstore.repositories import added_by_git, git
 from utils.pb.archive_pb2 import CheckArchiveResponse, RecordBackupRequest, SetBackupProblemRequest
@@ -44,6 +44,7 @@ class World:
     def __init__(self, folder: Path) -> None:
         self.folder, self.now_s, self.status = folder, 0.0, CheckArchiveResponse(is_live=True)
         self.error: Exception | None = None
+        self.verify = mock.Mock()
         self.is_down = False
         self.name = "shop.backup"
         self.key_file = folder.parent / "secrets/order_id_key"
@@ -133,6 +134,7 @@ def world(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[World]:
     with (
         mock.patch.multiple(backup, signal=mock.Mock(), _source=lambda *_: source),
         mock.patch.multiple(create, _connecting=lambda *_: nullcontext(), _write=made.write, datetime=made, ATTEMPTS=1),
+        mock.patch.multiple(contents, verify=made.verify),
         mock.patch.multiple(schedule, time=made),
         mock.patch.multiple(series, datetime=made),
         mock.patch.multiple(dates, time=made),
@@ -163,6 +165,15 @@ def test_a_schedule_retries_soon_for_as_long_as_an_outage_lasts_and_says_so(
     assert "The last backup failed: no leader." in said
     assert "(failure 200 in a row)" in said
     assert (len(world.files()), world.status.backup_problem) == (1, "")
+
+
+def test_a_backup_that_cannot_be_read_back_is_reported_and_removes_no_older_one(world: World) -> None:
+    world.run("--every 1m --keep 1 --when live", 0)
+    files, recorded_at_ms = world.files(), world.status.last_backup_ms
+    world.verify.side_effect = InvalidInputError("it has data of db_node that cannot be decoded")
+    world.run("--every 1m --keep 1 --when live", 120)
+    assert "could not be read back, because it has data of db_node" in world.status.backup_problem
+    assert (world.files(), world.status.last_backup_ms) == (files, recorded_at_ms)
 
 
 def test_a_backup_that_is_due_while_the_shop_is_down_is_made_when_it_recovers(

@@ -20,7 +20,7 @@ import order_queue.config
 import payment.config
 import suggestions.config
 import transaction_verification.config
-from bookstore.backup.create import KEYS
+from bookstore.backup.contents import KEYS
 from bookstore.shop.extensions.order_executor.config import BillsConfig
 from deploy.compose_file import ROOT, processes, with_defaults
 from deploy.kubernetes.certificates import TLS_SECRETS

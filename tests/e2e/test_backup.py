@@ -11,7 +11,7 @@ import psycopg
 import pytest
 
 from bookstore.back_office.store import Store
-from bookstore.backup import archive, create, restore, tables
+from bookstore.backup import archive, contents, create, restore, tables
 from bookstore.backup.ownership import ORDER_ID_KEY
 from bookstore.backup.target import Target
 from bookstore.launcher import postgres
@@ -124,7 +124,7 @@ def test_empty_volumes_get_the_order_its_payment_and_the_keys(
     assert (stored.base.index, stored.hard_state.current_term) == (captured.index + 100_000, captured.term)
     with contextlib.closing(sqlite3.connect(folder / PAYMENT / "payment.sqlite")) as journal:
         assert journal.execute("SELECT captured FROM payments WHERE order_id = ?", (order_id,)).fetchall() == [(1,)]
-    with contextlib.closing(sqlite3.connect(folder / create.BACK_OFFICE)) as office:
+    with contextlib.closing(sqlite3.connect(folder / contents.BACK_OFFICE)) as office:
         assert office.execute("SELECT count(*) FROM secrets UNION ALL SELECT count(*) FROM tokens").fetchall() == [
             (1,),
             (0,),
@@ -170,7 +170,7 @@ def test_every_table_is_either_backed_up_or_derived(system: RunningSystem, backe
         "lost_changes",
     }
     assert {name for (name,) in found} - derived <= {"order_records", "covers"}
-    assert "order_records" in restore.verify(backed_up[0]).tables
+    assert "order_records" in contents.verify(backed_up[0]).tables
 
 
 def test_a_refused_restore_changes_nothing(backed_up: tuple[Path, str], volumes: Target) -> None:
@@ -191,7 +191,7 @@ def test_a_failed_restore_leaves_no_shop_and_a_killed_one_can_be_repeated(
     failing = mock.patch.object(tables, "commit", side_effect=psycopg.OperationalError("it has crashed"))
     with failing, pytest.raises(UnavailableError, match="PostgreSQL: it has crashed"):
         restore.restore(backed_up[0], volumes)
-    assert files_in(volumes.directory).keys() == {*create.KEYS, "system.lock"}
+    assert files_in(volumes.directory).keys() == {*contents.KEYS, "system.lock"}
     # A killed process deletes nothing.
     with failing, mock.patch("bookstore.backup.target.delete_paths"), pytest.raises(UnavailableError):
         restore.restore(backed_up[0], volumes)

@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from bookstore.backup import restore
+from bookstore.backup import contents
 from bookstore.backup.series import Series
 from bookstore.operation import order_archive
 from bookstore.shop.errors import UnavailableError
@@ -137,7 +137,7 @@ def test_a_restored_live_shop_learns_of_later_refunds_and_lists_later_payments(t
                 eventually(lambda: order_archive.check_archive(shop).backup_location, "a backup is made", 120)
             )
             assert scheduled.parents[1] == tmp_path / "shop-backups/bookstore-backups"
-            assert restore.verify(scheduled).sample_books == "on"
+            assert contents.verify(scheduled).sample_books == "on"
             title = live.new_book(copies=5)
             refunded, (paid_later, url) = paid_order(live, stripe, title), live.order(title)
             run(system.data_directory, "backup", path)

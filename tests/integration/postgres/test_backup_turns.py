@@ -8,7 +8,7 @@ from unittest import mock
 
 import pytest
 
-from bookstore.backup import archive, create, tables, turn
+from bookstore.backup import archive, contents, create, tables, turn
 from tests.support.payment.local_payment import Stub
 from tests.support.postgres import PostgresServer
 from tests.support.waiting import eventually_async
@@ -44,7 +44,7 @@ def _quick_polls(monkeypatch: pytest.MonkeyPatch) -> None:
 
 async def test_two_slow_backups_both_succeed_at_their_first_attempt(postgres: PostgresServer, tmp_path: Path) -> None:
     (tmp_path / "secrets").mkdir()
-    for key in create.KEYS:
+    for key in contents.KEYS:
         (tmp_path / key).write_text("key")
     source = create.Source(tmp_path, {name: [name] for name in SERVICES}, postgres.dsn, "on")
     stubs = {name: Stub(SlowService()) for name in SERVICES}

@@ -8,12 +8,14 @@ from pathlib import Path
 from typing import IO
 from unittest import mock
 
+import pyrage
 import pytest
 
-from bookstore.backup import create, ownership, report, tables
+from bookstore.backup import contents, create, ownership, report, tables
 from bookstore.connection import ClusterConnection
 from bookstore.errors import RefusedError, UnavailableError
 from bookstore.operation import order_archive
+from tests.support.backups import MANIFEST, sample_parts, write_parts
 from tests.support.waiting import eventually
 from utils.cluster.witnesses import fingerprint
 from utils.pb.archive_pb2 import CheckArchiveResponse
@@ -53,15 +55,43 @@ def status() -> Iterator[CheckArchiveResponse]:
         yield response
 
 
-@pytest.mark.parametrize(("missing", "contents"), [(0, [b"new"]), (900, [b"new", b"old"])])
+@pytest.fixture
+def any_file_reads_back() -> Iterator[None]:
+    with mock.patch.object(contents, "verify"):
+        yield
+
+
+@pytest.mark.usefixtures("status")
+@pytest.mark.parametrize("is_encrypted", [False, True])
+def test_a_backup_replaces_a_file_and_is_recorded_only_if_it_can_be_read_back(
+    tmp_path: Path, is_encrypted: bool
+) -> None:
+    path, parts, key = tmp_path / "shop.backup", sample_parts(), pyrage.x25519.Identity.generate()
+    public_keys = [key.to_public()] if is_encrypted else []
+
+    async def write(_source: object, _connections: object, recipients: list, file: IO[bytes]) -> None:
+        write_parts(file, parts, recipients)
+
+    with mock.patch.object(create, "_write", write):
+        good = create.back_up(SOURCE, path, public_keys).path.read_bytes()
+        parts["db_node"] = parts["db_node"][:-1]
+        with pytest.raises(report.NotReadBackError, match="data of db_node"):
+            create.back_up(SOURCE, path, public_keys)
+    assert [file.read_bytes() for file in tmp_path.iterdir()] == [good]
+    assert contents.verify(path, [key]) == MANIFEST
+    report.record_backup.assert_called_once()
+
+
+@pytest.mark.usefixtures("any_file_reads_back")
+@pytest.mark.parametrize(("missing", "files"), [(0, [b"new"]), (900, [b"new", b"old"])])
 def test_no_file_is_replaced_while_postgresql_lacks_orders(
-    status: CheckArchiveResponse, tmp_path: Path, missing: int, contents: list[bytes]
+    status: CheckArchiveResponse, tmp_path: Path, missing: int, files: list[bytes]
 ) -> None:
     status.missing = missing
     (path := tmp_path / "shop.backup").write_bytes(b"old")
     with mock.patch.object(create, "_write", side_effect=lambda *arguments: arguments[-1].write(b"new")):
         assert create.back_up(SOURCE, path).path.read_bytes() == b"new"
-    assert sorted(file.read_bytes() for file in tmp_path.iterdir()) == contents
+    assert sorted(file.read_bytes() for file in tmp_path.iterdir()) == files
 
 
 @pytest.mark.usefixtures("status")
@@ -102,7 +132,7 @@ def test_no_file_is_replaced_if_postgresql_loses_orders_between_two_attempts(
     assert [file.read_bytes() for file in tmp_path.iterdir()] == [b"old"]
 
 
-@pytest.mark.usefixtures("status")
+@pytest.mark.usefixtures("status", "any_file_reads_back")
 def test_a_short_rebuild_is_waited_for_and_a_long_one_is_named(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(create, "RETRY_AFTER_S", 0)
     path, refusal = tmp_path / "shop.backup", FailedPrecondition("it is being rebuilt")

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from bookstore.backup import archive, restore
-from bookstore.backup.create import BACK_OFFICE, KEYS
+from bookstore.backup import archive, contents, restore
+from bookstore.backup.contents import BACK_OFFICE, KEYS
 from bookstore.backup.restored import Restored
 from bookstore.backup.target import Target
 from bookstore.shop.errors import InvalidInputError
@@ -50,10 +50,10 @@ def write(path: Path, versions: dict[str, int]) -> archive.Manifest:
 @pytest.mark.parametrize("part", RELEASE_1_1)
 def test_a_backup_with_a_newer_part_is_refused_before_anything_is_written(part: str, tmp_path: Path) -> None:
     path = tmp_path / "shop.backup"
-    assert write(path, RELEASE_1_1) == restore.verify(path)
+    assert write(path, RELEASE_1_1) == contents.check_parts(path, ())
     write(path, RELEASE_1_1 | {part: 99})
     with pytest.raises(InvalidInputError, match=f"has {part} of format 99: use a later version"):
-        restore.verify(path)
+        contents.verify(path)
     with pytest.raises(InvalidInputError, match="use a later version"):
         restore.restore(path, Target(tmp_path / "shop", 3))
     assert list(tmp_path.iterdir()) == [path]

@@ -7,7 +7,7 @@ from unittest import mock
 import pytest
 
 from bookstore.backup import archive, restore, tables
-from bookstore.backup.create import KEYS
+from bookstore.backup.contents import KEYS
 from bookstore.backup.restored import Restored
 from bookstore.backup.target import Target
 from bookstore.errors import RefusedError
@@ -49,6 +49,8 @@ def test_the_other_programs_backup_is_refused_before_anything_is_written(
         restore.restore(path, Target(tmp_path / "new"))
     with pytest.raises(RefusedError, match=cause):
         restore.restore_records(path, tmp_path / "new", "")
+    with pytest.raises(RefusedError, match=cause):
+        restore.check(path)
     assert list(tmp_path.iterdir()) == [path]
     postgres.assert_not_called()
 
