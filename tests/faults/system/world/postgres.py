@@ -6,8 +6,10 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final
 
 import msgspec
+import psycopg
 import pytest
 from msgspec.structs import replace
+from psycopg.types.json import Json
 
 from bookstore.shop.extensions.order_queue.record_store import ShopRecordStore
 from bookstore.shop.rules.orders.order_filter import RecordFilter
@@ -128,6 +130,8 @@ class Postgres:
         async def query(store: RecordStore, *arguments: Any) -> Any:
             if name == "write" and store._before_write is not None:
                 await store._before_write()
+            if name == "write" and release is CURRENT:
+                arguments = (_with_rows(store, *arguments),)
             connection = vars(store).setdefault("_lock", asyncio.Lock())
             async with asyncio.timeout(TIMEOUT_S), connection:
                 await self._travel()
@@ -146,6 +150,16 @@ class Postgres:
             await asyncio.sleep(_RETRANSMISSION_S)
         if self._network.is_reset(client, POSTGRES):
             raise ConnectionError("the connection to PostgreSQL failed")
+
+
+def _with_rows(store: RecordStore, records: Sequence[ShopRecord]) -> list[ShopRecord]:
+    """Runs the real conversion, and returns the records for which PostgreSQL would get a row."""
+    batch = store._rows.batch_of(records)
+    if not isinstance(batch, Json | None):
+        raise psycopg.errors.UndefinedFunction("json_populate_recordset takes only JSON")
+    rows = msgspec.json.decode(msgspec.json.encode(batch.obj)) if batch else []
+    order_ids = {row["order_id"] for row in rows}
+    return [record for record in records if record.order_id in order_ids]
 
 
 def _converted(value: Any, release: Release) -> Any:
