@@ -251,8 +251,9 @@ endif
 linearizability: setup ## Kills, pauses and partitions nodes, and checks that the responses are linearizable (ROUNDS=n, SEED=n)
 	@$(PYTHON) -m tests.faults.linearizability $(if $(ROUNDS),--rounds $(ROUNDS)) $(if $(SEED),--seed $(SEED))
 
-mutants: setup ## Runs mutation testing on the order flow, and shows which test kills each mutant
+mutants: setup ## Runs mutation testing on the order flow, and then plants a bug for one order in every function
 	@$(PYTHON) -m tests.faults.mutants
+	@$(PYTHON) -m tests.faults.sweep
 
 model: setup ## Explores every interleaving of two-phase commit, in a model and in the real code
 	@$(PYTHON) -m tests.faults.model
