@@ -1,11 +1,10 @@
 """What the sweep changes in the simulator: a bug does not end the run, and it has the effects of a real one."""
 
-import importlib.util
 import re
 import sys
 from collections import defaultdict
 from collections.abc import Callable
-from types import ModuleType, SimpleNamespace
+from types import SimpleNamespace
 from typing import Any, Final
 
 import pytest
@@ -13,7 +12,7 @@ import pytest
 from tests.faults.simulation.loop import _PROCESS, Handle
 from tests.faults.system.shop import SimulatedShop
 from tests.faults.system.world.host import Host
-from tests.faults.system.world.loop import HostProcess, current_process
+from tests.faults.system.world.loop import current_process
 from utils.observe import bugs, logging
 from utils.raft.io.snapshots import SnapshotSchedule
 
@@ -28,7 +27,6 @@ class TolerantWorld:
         # Why each process has ended by itself, by the name of its host.
         self.exits: dict[str, list[str]] = defaultdict(list)
         self._due_snapshots: set[str] = set()
-        self._bug_lists: dict[HostProcess, ModuleType] = {}
         patch.setattr(shop.events, "fail", self._complain)
         patch.setattr(Host, "_had_to_restart", lambda *_: False)
         self._report_bugs(patch)
@@ -48,21 +46,10 @@ class TolerantWorld:
             self.exits[ended["host"]].append(f"{ended['host']} exits after {_describe(latest)}")
 
     def _report_bugs(self, patch: pytest.MonkeyPatch) -> None:
-        """Passes errors through the real logger, which tells `status`. Each process has its own list of them."""
+        """Passes errors through the real logger, which tells `status`."""
         patch.setattr(logging, "_buffer", SimpleNamespace(add=lambda _: None, flush=lambda: None))
-        for name in ("record", "problems"):
-            patch.setattr(bugs, name, self._of_this_process(name))
         for level in ("error", "critical", "exception"):
             patch.setattr(logging._Logger, level, self._log_method(level))
-
-    def _of_this_process(self, name: str) -> Callable[..., Any]:
-        def call(*arguments: Any, **options: Any) -> Any:
-            process = current_process()
-            if process not in self._bug_lists:
-                self._bug_lists[process] = _new_copy(bugs)
-            return getattr(self._bug_lists[process], name)(*arguments, **options)
-
-        return call
 
     def _log_method(self, level: str) -> Callable[..., None]:
         add_event = self._shop.events.log_method(level)
@@ -108,12 +95,3 @@ def _describe(error: BaseException | None) -> str:
     while isinstance(error, BaseExceptionGroup):
         error = error.exceptions[0]
     return bugs.describe(error) if error else "no exception"
-
-
-def _new_copy(module: ModuleType) -> ModuleType:
-    spec = module.__spec__
-    assert spec is not None
-    assert spec.loader is not None
-    copy = importlib.util.module_from_spec(spec)
-    spec.loader.exec_module(copy)
-    return copy
