@@ -13,5 +13,6 @@ Read in this order:
 
 set_aside.py keeps a failing order from delaying the others. waits.py says what an order waits for, and stuck_orders.py
 lets the owner end that wait.
+eligibility.py and gated_election.py keep a node from working with a wrong setup, or with a log that has lost data.
 Through extension.py, the shop adds the leader's background work: refunds and bills.
 """

@@ -47,6 +47,10 @@ class ConsensusElection:
         with raft_errors():
             await self._node.transfer_leadership(timeout_s=OPERATION_TIMEOUT_S)
 
+    async def stand_aside(self, successor: str) -> None:
+        with raft_errors():
+            await self._node.transfer_leadership(successor, timeout_s=OPERATION_TIMEOUT_S)
+
     async def step_down(self) -> None:
         """Retries the handover, because the other nodes may be recovering from the same fault."""
         epoch = self.status.epoch

@@ -1,6 +1,6 @@
 """Runs a LeaderEpoch whenever this node is the leader of the executors."""
 
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 
 from order_executor.leader_epoch import LeaderEpoch
 from order_executor.ports import Election
@@ -12,10 +12,21 @@ from utils.two_phase_commit.messages import Attempt, Resolution
 log = get_logger()
 
 
+async def _always() -> bool:
+    return True
+
+
 class Executor:
     """Follows the election, and runs one `LeaderEpoch` at a time. A follower does no work on orders."""
 
-    def __init__(self, election: Election, new_epoch: Callable[[int], LeaderEpoch]) -> None:
+    def __init__(
+        self,
+        election: Election,
+        new_epoch: Callable[[int], LeaderEpoch],
+        may_lead: Callable[[], Awaitable[bool]] = _always,
+    ) -> None:
+        """`may_lead` is awaited after each election, and again for as long as it returns False."""
+        self._may_lead = may_lead
         # This attribute is None while the node is not the leader.
         self.leading: LeaderEpoch | None = None
         self._election = election
@@ -34,8 +45,9 @@ class Executor:
             if not status.ready or self._is_retiring:
                 await self._election.changed()
             elif status.epoch > self._epoch_ended:
-                await self._lead(status.epoch)
-                self._epoch_ended = status.epoch
+                if await self._may_lead() and self._election.status.leads(status.epoch) and not self._is_retiring:
+                    await self._lead(status.epoch)
+                    self._epoch_ended = status.epoch
             else:
                 await self._refuse(status.epoch)
 

@@ -35,6 +35,9 @@ class GatedElection:
     async def hand_over(self) -> None:
         await self._election.hand_over()
 
+    async def stand_aside(self, successor: str) -> None:
+        await self._election.stand_aside(successor)
+
     async def step_down(self) -> None:
         await self._election.step_down()
 

@@ -9,6 +9,7 @@ from order_executor.bully.election import BullyElection
 from order_executor.bully.fenced_log_client import FencedLogClient
 from order_executor.config import ExecutorConfig
 from order_executor.consensus_election import ConsensusElection
+from order_executor.eligibility import Eligibility
 from order_executor.executor import Executor
 from order_executor.extension import Extension, Neighbours
 from order_executor.failing_steps import FailingSteps
@@ -26,13 +27,14 @@ from utils.clocks.history import DATABASE, PAYMENT
 from utils.cluster.backup_service import BackupServicer
 from utils.cluster.digest_service import DigestServicer, ObservedMachine
 from utils.cluster.engines import claim, consensus_node
-from utils.cluster.upgrades import MemberServicer
+from utils.cluster.upgrades import MemberServicer, members_led_by
 from utils.cluster.witnesses import gate_of_store
 from utils.extensions import load_extension
 from utils.identity.permissions import ORDER_EXECUTOR
 from utils.observe import metrics
 from utils.pb.archive_pb2_grpc import ArchiveServiceStub
 from utils.pb.servicers import add_servicers
+from utils.pb.upgrade_pb2 import Setup
 from utils.raft.consensus import ConsensusNode
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.links import Links
@@ -110,11 +112,18 @@ class ExecutorNode(Service):
             background=self._extension.background_work(neighbours, failing),
             failing=failing,
         )
-        self.executor = Executor(self.election, new_epoch)
+        setup = Setup(has_shop=type(self._extension) is not Extension, participants=others)
+        eligibility = Eligibility(
+            self.election, setup, members=lambda: members_led_by(self._member) or config.peers, queue=config.order_queue
+        )
+        self._server.report_problem(eligibility.problem)
+        self.executor = Executor(self.election, new_epoch, eligibility.may_lead)
         metrics.watch("bookstore.orders.in_flight", lambda: self.executor.orders_in_flight)
         self._member.add_to(self._server)
-        add_servicers(self._server, MemberServicer(self._member), LevelRelay(queue, config.payment_nodes))
-        servicer = ExecutorServicer(self.election, self.executor, ArchiveServiceStub(queue), self.election.confirm_log)
+        add_servicers(self._server, MemberServicer(self._member, setup=setup), LevelRelay(queue, config.payment_nodes))
+        servicer = ExecutorServicer(
+            self.election, self.executor, ArchiveServiceStub(queue), setup=setup, confirm_log=self.election.confirm_log
+        )
         add_servicers(self._server, servicer, witness, StuckOrderServicer(self.election, self.executor))
         BackupServicer(servicer.capture).add_to(self._server)
 

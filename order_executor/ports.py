@@ -102,5 +102,8 @@ class Election(Protocol):
     async def hand_over(self) -> None:
         """Transfers the leadership. This node is not ready meanwhile. Raises ServiceError if no node takes over."""
 
+    async def stand_aside(self, successor: str) -> None:
+        """Lets another node lead, if possible the one with this id. This node may lead later. Raises ServiceError."""
+
     async def step_down(self) -> None:
         """Ends this node's epoch if that is possible. The node may be elected again."""

@@ -14,6 +14,7 @@ from utils.pb.archive_pb2_grpc import ArchiveServiceStub
 from utils.pb.order_executor_pb2_grpc import OrderExecutorServiceServicer
 from utils.pb.story_pb2_grpc import StoryServiceServicer
 from utils.pb.two_phase_commit_pb2_grpc import CoordinatorServiceServicer
+from utils.pb.upgrade_pb2 import Setup
 from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import InvalidArgument
 from utils.two_phase_commit import convert
@@ -31,10 +32,13 @@ class ExecutorServicer(CoordinatorServiceServicer, OrderExecutorServiceServicer,
         election: Election,
         executor: Executor,
         archive: ArchiveServiceStub,
+        *,
+        setup: Setup | None = None,
         confirm_log: Callable[[], Awaitable[None]] | None = None,
     ) -> None:
         """`confirm_log` raises ServiceError if the decision log may have lost data."""
         self._confirm_log = confirm_log
+        self._setup = setup
         self._archive = archive
         self._election = election
         self._executor = executor
@@ -68,6 +72,7 @@ class ExecutorServicer(CoordinatorServiceServicer, OrderExecutorServiceServicer,
             orders_in_flight=self._executor.orders_in_flight,
             orders_finished=self._election.decisions.finished_count,
             problems=leading.failing.report(partial(remedy, leading)) if leading is not None else (),
+            setup=self._setup,
         )
 
     async def GetStory(self, request: story_pb2.GetStoryRequest, context: CallContext) -> story_pb2.GetStoryResponse:

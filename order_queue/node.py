@@ -40,11 +40,12 @@ from utils.cluster.digest_service import DigestServicer, ObservedMachine
 from utils.cluster.engines import claim, consensus_node
 from utils.cluster.upgrades import MemberServicer
 from utils.cluster.witnesses import GatedNode
-from utils.extensions import load_extension
+from utils.extensions import has_shop, load_extension
 from utils.identity.permissions import DB_NODE, ORDER_EXECUTOR
 from utils.observe import metrics
 from utils.observe.logging import get_logger
 from utils.pb.servicers import add_servicers
+from utils.pb.upgrade_pb2 import Setup
 from utils.pb.witness_pb2_grpc import WitnessServiceStub
 from utils.raft.consensus import ConsensusNode
 from utils.rpc.cluster import ClusterChannel
@@ -108,7 +109,8 @@ class QueueNode(Service):
             log.warning("TEXT_KEY is missing, so reasons, tracking links and discount codes are stored unencrypted")
         self._server.report_problem(texts.problem)
         self._server.report_keys(texts.fingerprints)
-        add_servicers(self._server, self._node, MemberServicer(self.consensus, texts.fingerprints))
+        member = MemberServicer(self.consensus, texts.fingerprints, Setup(has_shop=has_shop()))
+        add_servicers(self._server, self._node, member)
         replica = self._extension.replica_type(
             self._node,
             self.machine,

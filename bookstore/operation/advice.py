@@ -7,7 +7,7 @@ import time
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Final, NamedTuple
 
-from bookstore.operation import clusters, links, witnesses
+from bookstore.operation import clusters, executor_setups, links, witnesses
 from bookstore.operation.clusters import FormatCommand, plain_command
 from bookstore.operation.dates import in_utc
 from bookstore.operation.probes import confirmed
@@ -79,7 +79,7 @@ async def advise(
             ]
             if about_queue:
                 checks.append(_from_check(about_queue, channel, command))
-        checks.append(_about_failing_steps(addresses.get("order_executor", ()), channel, credentials))
+        checks.append(_about_executors(addresses.get("order_executor", ()), channel, credentials))
         return [advice for found in await asyncio.gather(*checks) for advice in found]
 
 
@@ -189,7 +189,7 @@ async def _about_pending_orders(channel: StubChannel) -> list[Advice]:
     return [Advice(text)]
 
 
-async def _about_failing_steps(
+async def _about_executors(
     executors: Sequence[str], queue: StubChannel | None, credentials: Credentials | None
 ) -> list[Advice]:
     async def ask(node: StubChannel) -> GetExecutorStatusResponse:
@@ -200,7 +200,8 @@ async def _about_failing_steps(
         return []
     leader = max(statuses, key=lambda status: (status.epoch, status.is_leader))
     texts = await asyncio.gather(*(_with_order_number(text, queue) for text in leader.problems))
-    return [Advice(text, topic="failing steps") for text in texts]
+    failing = [Advice(text, topic="failing steps") for text in texts]
+    return [*map(Advice, executor_setups.disagreements(statuses)), *failing]
 
 
 async def _with_order_number(text: str, queue: StubChannel | None) -> str:

@@ -54,6 +54,11 @@ class Timing:
     # sides of a partition would keep deposing each other, and neither would get any work done.
     fenced: int
 
+    @property
+    def aside(self) -> int:
+        """How long a node that stands aside waits for a COORDINATOR message. The others get time to elect a leader."""
+        return 2 * self.fenced
+
 
 class Role(enum.Enum):
     FOLLOWER = enum.auto()
@@ -64,7 +69,7 @@ class Role(enum.Enum):
     LEADER = enum.auto()
     # The node has stepped down as leader, because another node raised the epoch.
     FENCED = enum.auto()
-    # The node is shutting down and takes no part in elections.
+    # The node takes no part in elections, because it is shutting down or stands aside.
     RESIGNED = enum.auto()
 
 
@@ -91,6 +96,7 @@ class BullyCore:
         self._others = [peer for peer in peers if peer != node_id]
         self._timing = timing
         self._ticks_left = 0
+        self._stands_aside = False
 
     @property
     def timer(self) -> tuple[int, int]:
@@ -120,6 +126,8 @@ class BullyCore:
                 return self._lead()
             case Role.WAITING | Role.FENCED if is_over:
                 return self._call_election()
+            case Role.RESIGNED if is_over and self._stands_aside:
+                return self._call_election()
             case Role.LEADER if is_over:
                 self._ticks_left = self._timing.repeat
                 return self._announce(self._others)
@@ -133,6 +141,7 @@ class BullyCore:
         if self.role is Role.RESIGNED:
             if message.kind is Kind.COORDINATOR:
                 self.leader_id = sender
+                self._ticks_left = self._timing.aside
             return []
         match message.kind:
             case Kind.PONG:
@@ -159,7 +168,15 @@ class BullyCore:
         led = self.role is Role.LEADER
         self.role = Role.RESIGNED
         self.leader_id = None
+        self._stands_aside = False
         return [Message(self.node_id, other, Kind.PONG, leads=False) for other in self._others] if led else []
+
+    def stand_aside(self) -> list[Message]:
+        """Resigns, but only for as long as another node keeps announcing itself as the leader."""
+        messages = self.resign()
+        self._stands_aside = True
+        self._ticks_left = self._timing.aside
+        return messages
 
     def _call_election(self) -> list[Message]:
         higher = [other for other in self._others if rank(other) > rank(self.node_id)]

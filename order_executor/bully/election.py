@@ -123,6 +123,11 @@ class BullyElection:
         except TimeoutError:
             raise Unavailable("no node has taken over in time") from None
 
+    async def stand_aside(self, successor: str) -> None:
+        """The highest of the other nodes takes over, which need not be `successor`."""
+        if self._core.role is Role.LEADER:
+            self._after_step(self._core.stand_aside())
+
     async def step_down(self) -> None:
         self._after_step(self._core.fenced())
 

@@ -1,5 +1,6 @@
 """What the services share to finish an upgrade. order_queue/upgrade_gate.py describes the protocol."""
 
+import asyncio
 from collections.abc import Collection, Mapping, Sequence
 from typing import Final, Protocol, runtime_checkable
 
@@ -37,18 +38,35 @@ class _Reconfigurable(Protocol):
 
 
 class MemberServicer(MemberServiceServicer):
-    def __init__(self, node: object = None, text_keys: Sequence[str] | None = None) -> None:
+    def __init__(
+        self, node: object = None, text_keys: Sequence[str] | None = None, setup: pb.Setup | None = None
+    ) -> None:
         """`node` is the process's member of its cluster, on any engine. `text_keys` are fingerprints."""
         self._node = node
+        self._setup = setup
         self._text_keys = None if text_keys is None else pb.TextKeys(fingerprints=text_keys)
 
     async def DescribeMember(
         self, request: pb.DescribeMemberRequest, context: CallContext
     ) -> pb.DescribeMemberResponse:
-        response = pb.DescribeMemberResponse(readable_level=NEWEST_LEVEL, text_keys=self._text_keys)
-        if isinstance(self._node, _Reconfigurable) and self._node.status.ready:
-            response.members.update({member.node_id: member.address for member in self._node.members})
+        response = pb.DescribeMemberResponse(readable_level=NEWEST_LEVEL, text_keys=self._text_keys, setup=self._setup)
+        response.members.update(members_led_by(self._node))
         return response
+
+
+def members_led_by(node: object) -> dict[str, str]:
+    """Returns the address of each member by its id, if `node` is a Raft leader. Otherwise the result is empty."""
+    if isinstance(node, _Reconfigurable) and node.status.ready:
+        return {member.node_id: member.address for member in node.members}
+    return {}
+
+
+async def describe_member(address: str, *, timeout_s: float = MEMBER_TIMEOUT_S) -> Description:
+    async def ask(node: StubChannel) -> pb.DescribeMemberResponse:
+        return await MemberServiceStub(node).DescribeMember(pb.DescribeMemberRequest(), timeout=timeout_s)
+
+    (description,) = await ask_each([address], ask)
+    return description
 
 
 async def describe_members(cluster: str, addresses: Collection[str]) -> dict[str, Description]:
@@ -101,11 +119,7 @@ def not_finished() -> FailedPrecondition:
 
 
 async def _describe(addresses: Collection[str]) -> dict[str, Description]:
-    async def ask(node: StubChannel) -> pb.DescribeMemberResponse:
-        stub = MemberServiceStub(node)
-        return await stub.DescribeMember(pb.DescribeMemberRequest(), timeout=MEMBER_TIMEOUT_S)
-
-    return dict(zip(addresses, await ask_each(addresses, ask), strict=True))
+    return dict(zip(addresses, await asyncio.gather(*map(describe_member, addresses)), strict=True))
 
 
 def _is_earlier(response: Description, level: int) -> bool:

@@ -117,8 +117,8 @@ class EtcdNode(raft_pb2_grpc.RaftServiceServicer):
         else:
             await within(timeout_s, self._active().confirm_read(), "leadership was not confirmed")
 
-    async def transfer_leadership(self, *, timeout_s: float) -> None:
-        """Resigns once no proposal is in flight, and returns when another node leads.
+    async def transfer_leadership(self, to: str | None = None, *, timeout_s: float) -> None:
+        """Resigns once no proposal is in flight, and returns when another node leads. That need not be the node `to`.
 
         Raises NotLeaderError, or TransferFailedError if no node takes over within one lease period. This node may then
         be elected again in a later term.

@@ -22,19 +22,20 @@ _runtime_version.ValidateProtobufRuntimeVersion(
 _sym_db = _symbol_database.Default()
 
 
+from utils.pb import upgrade_pb2 as utils_dot_pb_dot_upgrade__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1dutils/pb/order_executor.proto\x12\x0c\x62ookstore.v1\"\x1a\n\x18GetExecutorStatusRequest\"\xa6\x01\n\x19GetExecutorStatusResponse\x12\x0f\n\x07node_id\x18\x01 \x01(\t\x12\x11\n\tis_leader\x18\x02 \x01(\x08\x12\r\n\x05\x65poch\x18\x03 \x01(\x04\x12\x11\n\tleader_id\x18\x04 \x01(\t\x12\x18\n\x10orders_in_flight\x18\x05 \x01(\r\x12\x17\n\x0forders_finished\x18\x06 \x01(\x04\x12\x10\n\x08problems\x18\x07 \x03(\t2|\n\x14OrderExecutorService\x12\x64\n\x11GetExecutorStatus\x12&.bookstore.v1.GetExecutorStatusRequest\x1a\'.bookstore.v1.GetExecutorStatusResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1dutils/pb/order_executor.proto\x12\x0c\x62ookstore.v1\x1a\x16utils/pb/upgrade.proto\"\x1a\n\x18GetExecutorStatusRequest\"\xca\x01\n\x19GetExecutorStatusResponse\x12\x0f\n\x07node_id\x18\x01 \x01(\t\x12\x11\n\tis_leader\x18\x02 \x01(\x08\x12\r\n\x05\x65poch\x18\x03 \x01(\x04\x12\x11\n\tleader_id\x18\x04 \x01(\t\x12\x18\n\x10orders_in_flight\x18\x05 \x01(\r\x12\x17\n\x0forders_finished\x18\x06 \x01(\x04\x12\x10\n\x08problems\x18\x07 \x03(\t\x12\"\n\x05setup\x18\x08 \x01(\x0b\x32\x13.bookstore.v1.Setup2|\n\x14OrderExecutorService\x12\x64\n\x11GetExecutorStatus\x12&.bookstore.v1.GetExecutorStatusRequest\x1a\'.bookstore.v1.GetExecutorStatusResponseb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'utils.pb.order_executor_pb2', _globals)
 if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
-  _globals['_GETEXECUTORSTATUSREQUEST']._serialized_start=47
-  _globals['_GETEXECUTORSTATUSREQUEST']._serialized_end=73
-  _globals['_GETEXECUTORSTATUSRESPONSE']._serialized_start=76
-  _globals['_GETEXECUTORSTATUSRESPONSE']._serialized_end=242
-  _globals['_ORDEREXECUTORSERVICE']._serialized_start=244
-  _globals['_ORDEREXECUTORSERVICE']._serialized_end=368
+  _globals['_GETEXECUTORSTATUSREQUEST']._serialized_start=71
+  _globals['_GETEXECUTORSTATUSREQUEST']._serialized_end=97
+  _globals['_GETEXECUTORSTATUSRESPONSE']._serialized_start=100
+  _globals['_GETEXECUTORSTATUSRESPONSE']._serialized_end=302
+  _globals['_ORDEREXECUTORSERVICE']._serialized_start=304
+  _globals['_ORDEREXECUTORSERVICE']._serialized_end=428
 # @@protoc_insertion_point(module_scope)

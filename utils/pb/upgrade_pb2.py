@@ -24,7 +24,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x16utils/pb/upgrade.proto\x12\x0c\x62ookstore.v1\"\x17\n\x15\x44\x65scribeMemberRequest\"\xcf\x01\n\x16\x44\x65scribeMemberResponse\x12\x16\n\x0ereadable_level\x18\x01 \x01(\r\x12\x42\n\x07members\x18\x02 \x03(\x0b\x32\x31.bookstore.v1.DescribeMemberResponse.MembersEntry\x12)\n\ttext_keys\x18\x03 \x01(\x0b\x32\x16.bookstore.v1.TextKeys\x1a.\n\x0cMembersEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\" \n\x08TextKeys\x12\x14\n\x0c\x66ingerprints\x18\x01 \x03(\t\",\n\x15GetActiveLevelRequestJ\x04\x08\x01\x10\x02R\rwritten_level\".\n\x16GetActiveLevelResponse\x12\x14\n\x0c\x61\x63tive_level\x18\x01 \x01(\r\"$\n\x13\x43heckMembersRequest\x12\r\n\x05level\x18\x01 \x01(\r\")\n\x14\x43heckMembersResponse\x12\x11\n\tobstacles\x18\x01 \x03(\t\"%\n\x14\x46inishUpgradeRequest\x12\r\n\x05level\x18\x01 \x01(\r\"\x17\n\x15\x46inishUpgradeResponse2l\n\rMemberService\x12[\n\x0e\x44\x65scribeMember\x12#.bookstore.v1.DescribeMemberRequest\x1a$.bookstore.v1.DescribeMemberResponse2\x9e\x02\n\x0eUpgradeService\x12[\n\x0eGetActiveLevel\x12#.bookstore.v1.GetActiveLevelRequest\x1a$.bookstore.v1.GetActiveLevelResponse\x12U\n\x0c\x43heckMembers\x12!.bookstore.v1.CheckMembersRequest\x1a\".bookstore.v1.CheckMembersResponse\x12X\n\rFinishUpgrade\x12\".bookstore.v1.FinishUpgradeRequest\x1a#.bookstore.v1.FinishUpgradeResponse2\xc9\x01\n\x13UpgradeRelayService\x12[\n\x0eGetActiveLevel\x12#.bookstore.v1.GetActiveLevelRequest\x1a$.bookstore.v1.GetActiveLevelResponse\x12U\n\x0c\x43heckPayment\x12!.bookstore.v1.CheckMembersRequest\x1a\".bookstore.v1.CheckMembersResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x16utils/pb/upgrade.proto\x12\x0c\x62ookstore.v1\"\x17\n\x15\x44\x65scribeMemberRequest\"\xf3\x01\n\x16\x44\x65scribeMemberResponse\x12\x16\n\x0ereadable_level\x18\x01 \x01(\r\x12\x42\n\x07members\x18\x02 \x03(\x0b\x32\x31.bookstore.v1.DescribeMemberResponse.MembersEntry\x12)\n\ttext_keys\x18\x03 \x01(\x0b\x32\x16.bookstore.v1.TextKeys\x12\"\n\x05setup\x18\x04 \x01(\x0b\x32\x13.bookstore.v1.Setup\x1a.\n\x0cMembersEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"/\n\x05Setup\x12\x10\n\x08has_shop\x18\x01 \x01(\x08\x12\x14\n\x0cparticipants\x18\x02 \x03(\t\" \n\x08TextKeys\x12\x14\n\x0c\x66ingerprints\x18\x01 \x03(\t\",\n\x15GetActiveLevelRequestJ\x04\x08\x01\x10\x02R\rwritten_level\".\n\x16GetActiveLevelResponse\x12\x14\n\x0c\x61\x63tive_level\x18\x01 \x01(\r\"$\n\x13\x43heckMembersRequest\x12\r\n\x05level\x18\x01 \x01(\r\")\n\x14\x43heckMembersResponse\x12\x11\n\tobstacles\x18\x01 \x03(\t\"%\n\x14\x46inishUpgradeRequest\x12\r\n\x05level\x18\x01 \x01(\r\"\x17\n\x15\x46inishUpgradeResponse2l\n\rMemberService\x12[\n\x0e\x44\x65scribeMember\x12#.bookstore.v1.DescribeMemberRequest\x1a$.bookstore.v1.DescribeMemberResponse2\x9e\x02\n\x0eUpgradeService\x12[\n\x0eGetActiveLevel\x12#.bookstore.v1.GetActiveLevelRequest\x1a$.bookstore.v1.GetActiveLevelResponse\x12U\n\x0c\x43heckMembers\x12!.bookstore.v1.CheckMembersRequest\x1a\".bookstore.v1.CheckMembersResponse\x12X\n\rFinishUpgrade\x12\".bookstore.v1.FinishUpgradeRequest\x1a#.bookstore.v1.FinishUpgradeResponse2\xc9\x01\n\x13UpgradeRelayService\x12[\n\x0eGetActiveLevel\x12#.bookstore.v1.GetActiveLevelRequest\x1a$.bookstore.v1.GetActiveLevelResponse\x12U\n\x0c\x43heckPayment\x12!.bookstore.v1.CheckMembersRequest\x1a\".bookstore.v1.CheckMembersResponseb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -36,27 +36,29 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_DESCRIBEMEMBERREQUEST']._serialized_start=40
   _globals['_DESCRIBEMEMBERREQUEST']._serialized_end=63
   _globals['_DESCRIBEMEMBERRESPONSE']._serialized_start=66
-  _globals['_DESCRIBEMEMBERRESPONSE']._serialized_end=273
-  _globals['_DESCRIBEMEMBERRESPONSE_MEMBERSENTRY']._serialized_start=227
-  _globals['_DESCRIBEMEMBERRESPONSE_MEMBERSENTRY']._serialized_end=273
-  _globals['_TEXTKEYS']._serialized_start=275
-  _globals['_TEXTKEYS']._serialized_end=307
-  _globals['_GETACTIVELEVELREQUEST']._serialized_start=309
-  _globals['_GETACTIVELEVELREQUEST']._serialized_end=353
-  _globals['_GETACTIVELEVELRESPONSE']._serialized_start=355
-  _globals['_GETACTIVELEVELRESPONSE']._serialized_end=401
-  _globals['_CHECKMEMBERSREQUEST']._serialized_start=403
-  _globals['_CHECKMEMBERSREQUEST']._serialized_end=439
-  _globals['_CHECKMEMBERSRESPONSE']._serialized_start=441
-  _globals['_CHECKMEMBERSRESPONSE']._serialized_end=482
-  _globals['_FINISHUPGRADEREQUEST']._serialized_start=484
-  _globals['_FINISHUPGRADEREQUEST']._serialized_end=521
-  _globals['_FINISHUPGRADERESPONSE']._serialized_start=523
-  _globals['_FINISHUPGRADERESPONSE']._serialized_end=546
-  _globals['_MEMBERSERVICE']._serialized_start=548
-  _globals['_MEMBERSERVICE']._serialized_end=656
-  _globals['_UPGRADESERVICE']._serialized_start=659
-  _globals['_UPGRADESERVICE']._serialized_end=945
-  _globals['_UPGRADERELAYSERVICE']._serialized_start=948
-  _globals['_UPGRADERELAYSERVICE']._serialized_end=1149
+  _globals['_DESCRIBEMEMBERRESPONSE']._serialized_end=309
+  _globals['_DESCRIBEMEMBERRESPONSE_MEMBERSENTRY']._serialized_start=263
+  _globals['_DESCRIBEMEMBERRESPONSE_MEMBERSENTRY']._serialized_end=309
+  _globals['_SETUP']._serialized_start=311
+  _globals['_SETUP']._serialized_end=358
+  _globals['_TEXTKEYS']._serialized_start=360
+  _globals['_TEXTKEYS']._serialized_end=392
+  _globals['_GETACTIVELEVELREQUEST']._serialized_start=394
+  _globals['_GETACTIVELEVELREQUEST']._serialized_end=438
+  _globals['_GETACTIVELEVELRESPONSE']._serialized_start=440
+  _globals['_GETACTIVELEVELRESPONSE']._serialized_end=486
+  _globals['_CHECKMEMBERSREQUEST']._serialized_start=488
+  _globals['_CHECKMEMBERSREQUEST']._serialized_end=524
+  _globals['_CHECKMEMBERSRESPONSE']._serialized_start=526
+  _globals['_CHECKMEMBERSRESPONSE']._serialized_end=567
+  _globals['_FINISHUPGRADEREQUEST']._serialized_start=569
+  _globals['_FINISHUPGRADEREQUEST']._serialized_end=606
+  _globals['_FINISHUPGRADERESPONSE']._serialized_start=608
+  _globals['_FINISHUPGRADERESPONSE']._serialized_end=631
+  _globals['_MEMBERSERVICE']._serialized_start=633
+  _globals['_MEMBERSERVICE']._serialized_end=741
+  _globals['_UPGRADESERVICE']._serialized_start=744
+  _globals['_UPGRADESERVICE']._serialized_end=1030
+  _globals['_UPGRADERELAYSERVICE']._serialized_start=1033
+  _globals['_UPGRADERELAYSERVICE']._serialized_end=1234
 # @@protoc_insertion_point(module_scope)

@@ -102,6 +102,10 @@ class AddedParticipant:
             while not await self.holds(order):  # noqa: ASYNC110 the time is virtual
                 await asyncio.sleep(0.05)
 
+    async def sold(self) -> set[str]:
+        """Returns the ids of the orders that have bought a seat."""
+        return await self.host.spawn(self._participant.ask(self._seats.sold))
+
     async def check_seats(self) -> None:
         """Every seat is free, held or sold, and only approved orders have bought one."""
 

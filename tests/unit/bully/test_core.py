@@ -96,6 +96,18 @@ def test_a_leader_that_resigns_is_replaced_without_a_timeout() -> None:
     assert network.leaders() == set()
 
 
+def test_a_node_that_stands_aside_leads_again_only_when_no_other_node_does() -> None:
+    network = Network(NODES)
+    network.run()
+    network.deliver(network.nodes[FOUR].stand_aside())
+    network.run()
+    assert network.followed(NODES) == {THREE}
+    assert network.nodes[FOUR].reign == 1
+    network.down = {ONE, TWO, THREE}
+    network.run()
+    assert network.leaders() == {FOUR}
+
+
 def test_a_quiet_cluster_has_no_elections() -> None:
     network = Network(NODES)
     network.run()
