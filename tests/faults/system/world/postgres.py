@@ -154,10 +154,11 @@ class Postgres:
 
 def _with_rows(store: RecordStore, records: Sequence[ShopRecord]) -> list[ShopRecord]:
     """Runs the real conversion, and returns the records for which PostgreSQL would get a row."""
-    batch = store._rows.batch_of(records)
+    # A bug may return anything. PostgreSQL takes None for a batch without rows.
+    batch: object = store._rows.batch_of(records)
     if not isinstance(batch, Json | None):
         raise psycopg.errors.UndefinedFunction("json_populate_recordset takes only JSON")
-    rows = msgspec.json.decode(msgspec.json.encode(batch.obj)) if batch else []
+    rows = msgspec.json.decode(msgspec.json.encode(batch.obj)) if batch is not None else []
     order_ids = {row["order_id"] for row in rows}
     return [record for record in records if record.order_id in order_ids]
 
