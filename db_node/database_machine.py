@@ -16,10 +16,11 @@ from utils.domain.movements import MovementCause
 from utils.domain.order_ids import OrderIds, order_ids_in
 from utils.storage.formats import Format
 from utils.two_phase_commit.actions import OrderDecision
-from utils.two_phase_commit.decision_log import Command as DecisionCommand
+from utils.two_phase_commit.decision_log import Command as DecisionCommand, has_exceptions
 from utils.two_phase_commit.fenced_log import NO_EPOCH, Epoch, FencedLog
-from utils.two_phase_commit.messages import Acknowledgement, Attempt, Decide, Vote
+from utils.two_phase_commit.messages import Acknowledgement, Attempt, Decide, Decision, Vote
 from utils.two_phase_commit.participant import MemoryRecords, ParticipantCore, Phase, Record
+from utils.two_phase_commit.watermark import StoredWatermark, Watermark
 
 
 class Write(msgspec.Struct, frozen=True, tag="Write"):
@@ -68,7 +69,7 @@ class OrderedCopies(msgspec.Struct, frozen=True):
 
 class Prepare(msgspec.Struct, frozen=True, tag="Prepare"):
     orders: tuple[OrderedCopies, ...]
-    finished_below: int
+    finished: StoredWatermark = msgspec.field(name="finished_below")
 
 
 class Restock(msgspec.Struct, frozen=True, tag="Restock", omit_defaults=True):
@@ -102,8 +103,14 @@ Command = ClientWrite | Seed | Prepare | Decide | Restock | RaiseEpoch | RecordD
 Recorded = tuple[OrderDecision | None, ...]
 Result = WriteResult | None | tuple[Vote, ...] | tuple[Acknowledgement, ...] | EventHistory | Epoch | Recorded
 
-COMMAND: Format[Command] = Format("a command of the database", Command, version=7)
-encode = COMMAND.encode
+COMMAND: Format[Command] = Format("a command of the database", Command, version=8)
+
+
+def encode(command: Command) -> bytes:
+    """Only a watermark with exceptions needs version 8."""
+    needs_newest = isinstance(command, Prepare) and isinstance(command.finished, Watermark)
+    needs_newest |= isinstance(command, RecordDecisions) and has_exceptions(command.commands)
+    return COMMAND.encode(command, version=8 if needs_newest else 7)
 
 
 class _State(msgspec.Struct):
@@ -112,7 +119,7 @@ class _State(msgspec.Struct):
     stored: dict[str, StoredValue]
     clients: dict[str, LastRequest]
     records: dict[str, Record[Quantities]]
-    finished_below: int
+    finished: StoredWatermark = msgspec.field(name="finished_below")
     # `epoch` and `decisions` are used only if the executors elect their leader by Bully.
     epoch: Epoch = NO_EPOCH
     decisions: bytes | None = None
@@ -122,9 +129,10 @@ class _State(msgspec.Struct):
     restocked: bytes = b""
 
 
-SNAPSHOT: Format[_State] = Format("a snapshot of the database", _State, version=6)
+SNAPSHOT: Format[_State] = Format("a snapshot of the database", _State, version=7)
 # A version 5 snapshot is a sequence of parts. The first part is a version 4 snapshot that holds only the first batch of
 # keys. Each further part is a dictionary with the next batch. In version 6, some stock has a history.
+# If the watermark has exceptions, the first or only part has version 7 instead of 4.
 _IN_PARTS, _WITH_HISTORIES = bytes((5,)), bytes((6,))
 # Encoding a part holds the GIL, so parts are kept small.
 _PART_KEYS = 1_000
@@ -144,7 +152,7 @@ class DatabaseMachine:
     def _load(self, state: _State) -> None:
         held = [record.work for record in state.records.values() if record.work is not None]
         self.keyspace = Keyspace(state.stored, held, lambda attempt: state.records[attempt.order_id].position)
-        self.records = MemoryRecords(state.records, state.finished_below)
+        self.records = MemoryRecords(state.records, Watermark.of(state.finished))
         # The epoch and decision log of executors that elect their leader by Bully.
         self.executors = FencedLog(state.epoch, state.decisions)
         self._participant = ParticipantCore(self.keyspace, self.records, host=DATABASE)
@@ -165,7 +173,7 @@ class DatabaseMachine:
             {},
             self._requests.clients.copy(),
             self.records.by_order_id.copy(),
-            self.records.finished_below,
+            self.records.finished.stored,
             self.executors.epoch,
             self.executors.decisions.snapshot(),
             self._highest_epoch,
@@ -175,7 +183,7 @@ class DatabaseMachine:
         def encode_state() -> bytes:
             items = iter(stored.items())
             state.stored = dict(islice(items, _PART_KEYS))
-            first = SNAPSHOT.encode(state, version=4)
+            first = SNAPSHOT.encode(state, version=7 if isinstance(state.finished, Watermark) else 4)
             has_histories = any(each.history for each in stored.values())
             if len(stored) <= _PART_KEYS and not has_histories:
                 return first
@@ -210,17 +218,17 @@ class DatabaseMachine:
         order_ids = order_ids_in(command)
         records = {order_id: record for order_id in order_ids if (record := self.records.get(order_id))}
         written: dict[str, StoredValue] = {}
-        copy = DatabaseMachine(_State(written, {}, records, self.records.finished_below, self.executors.epoch))
+        copy = DatabaseMachine(_State(written, {}, records, self.records.finished, self.executors.epoch))
         copy.executors.decisions = self.executors.decisions.copy_with(order_ids)
         copy.keyspace.overlay(self.keyspace)
         copy.apply(1, command)
-        # An abort can enter the log before this command is applied, and its own dry run then finds no hold.
-        for record in records.values():
-            if record.work is not None:
-                copy.keyspace.release(record.attempt, record.work)
+        stored = copy.keyspace.stored
         # Only what the command has written is read back.
         copy.keyspace.stored = written
         self.check_snapshot(copy.snapshot())
+        copy.keyspace.stored = stored
+        # An abort can enter the log before this command is applied, and its own dry run then finds no hold.
+        copy._apply(Decide(tuple(Decision(attempt, commit=False) for attempt in copy.records.in_doubt)))
 
     def _apply(self, command: Command) -> Result:
         match command:
@@ -229,8 +237,8 @@ class DatabaseMachine:
             case Seed(integers):
                 self.keyspace.seed(integers)
                 return None
-            case Prepare(orders, finished_below):
-                self.records.finish_below(finished_below)
+            case Prepare(orders, finished):
+                self.records.finish(Watermark.of(finished))
                 self._note_epochs(order.attempt for order in orders)
                 return tuple(
                     self._participant.prepare(order.attempt, order.position, order.quantities, order.clock)
@@ -252,7 +260,7 @@ class DatabaseMachine:
     def contents(self) -> Iterable[object]:
         """Implements utils.cluster.digest_service.Comparable."""
         return chain(
-            [(self.records.finished_below, self.executors.epoch, self._highest_epoch)],
+            [(self.records.finished.stored, self.executors.epoch, self._highest_epoch)],
             starmap(_comparable_key, self.keyspace.stored.copy().items()),
             starmap(_comparable_request, self._requests.clients.copy().items()),
             map(Record.without_wording, list(self.records.by_order_id.values())),
@@ -293,13 +301,13 @@ class DatabaseMachine:
     def _unseen_position(self) -> int:
         """Returns a position of the queue's log from which no order has reached the database."""
         return max(
-            [self.records.finished_below, *(record.position + 1 for record in self.records.by_order_id.values())]
+            [self.records.finished.below, *(record.position + 1 for record in self.records.by_order_id.values())]
         )
 
     def is_committed(self, order_id: str, position: int) -> bool:
         """Returns whether the order committed. A garbage-collected order is assumed to have committed."""
         if (record := self.records.get(order_id)) is None:
-            return 0 < position < self.records.finished_below
+            return position > 0 and self.records.finished.covers(position)
         return record.phase is Phase.COMMITTED
 
     def _note_epochs(self, attempts: Iterable[Attempt]) -> None:

@@ -9,6 +9,7 @@ from utils.raft.io.service_errors import raft_errors
 from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import FailedPrecondition, InvalidArgument
 from utils.two_phase_commit import decision_convert as convert
+from utils.two_phase_commit.convert import finished_fields
 from utils.two_phase_commit.fenced_log import Epoch
 
 COMMANDS_MAX = 1_024
@@ -60,7 +61,7 @@ class DecisionLogServicer(decision_log_pb2_grpc.DecisionLogServiceServicer):
             response.more = True
         else:
             response.unfinished_order_ids.extend(decision.order_id for decision in decisions.unfinished())
-            response.finished_below = decisions.finished_below
+            response.MergeFrom(pb.ReadDecisionsResponse(**finished_fields(decisions.finished)))
             response.forgotten_count = decisions.evicted_count
         return response
 

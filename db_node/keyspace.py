@@ -74,26 +74,29 @@ class Keyspace:
 
     def hold(self, attempt: Attempt, work: Quantities) -> HoldResult:
         """Reserves the copies. Votes BUSY if the stock is sufficient, but other orders have reserved too much of it."""
+        if reasons := self.shortages(work, sold={}):
+            return HoldResult(VoteKind.ABORT, reasons)
+        if any(quantity > int(self.stored[key].value) - self._reserved[key] for key, quantity in _by_key(work).items()):
+            return HoldResult(VoteKind.BUSY)
+        self._reserved.update(_by_key(work))
+        self._changed.update(dict.fromkeys(_by_key(work)))
+        return HoldResult(VoteKind.COMMIT)
+
+    def shortages(self, work: Quantities, sold: Quantities) -> tuple[Reason, ...]:
+        """Returns a reason for each book whose stock is too small. `sold` has reserved copies that will not return."""
         reasons: list[Reason] = []
-        busy = False
         for book_key, quantity in work.items():
             entry = self.get(stock_key(book_key))
             if entry is None:
                 reasons.append(Reason("book_unknown", f"We do not have a book called “{book_key}”."))
                 continue
             assert isinstance(entry.value, int)
-            if quantity > entry.value:
+            copies = entry.value - sold.get(book_key, 0)
+            if quantity > copies:
                 shown = self._title(book_key)
-                left = f"Only {entry.value} of {quantity} copies of “{shown}” are left."
-                reasons.append(Reason("out_of_stock", left if entry.value else f"“{shown}” is sold out."))
-            busy = busy or quantity > entry.value - entry.reserved
-        if reasons:
-            return HoldResult(VoteKind.ABORT, tuple(reasons[:REASONS_MAX]))
-        if busy:
-            return HoldResult(VoteKind.BUSY)
-        self._reserved.update(_by_key(work))
-        self._changed.update(dict.fromkeys(_by_key(work)))
-        return HoldResult(VoteKind.COMMIT)
+                left = f"Only {copies} of {quantity} copies of “{shown}” are left."
+                reasons.append(Reason("out_of_stock", left if copies else f"“{shown}” is sold out."))
+        return tuple(reasons[:REASONS_MAX])
 
     def commit(self, attempt: Attempt, work: Quantities) -> str:
         """Deducts the reserved copies from the stock."""

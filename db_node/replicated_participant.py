@@ -3,6 +3,8 @@
 from collections import Counter
 from collections.abc import Iterable, Sequence
 
+from msgspec.structs import replace
+
 from db_node.database_machine import Command, DatabaseMachine, OrderedCopies, Prepare, Restock, encode
 from db_node.values import Quantities, Refusal, RefusalReason
 from db_node.witness import precedes_accepted_loss
@@ -11,11 +13,21 @@ from utils.db_client.keys import stock_key
 from utils.domain.order import PricedItem
 from utils.observe.logging import get_logger
 from utils.raft.consensus import Consensus
-from utils.rpc.errors import FailedPrecondition
+from utils.rpc.errors import FailedPrecondition, Internal
 from utils.two_phase_commit.io.participant_service import StockParticipant
 from utils.two_phase_commit.io.replica import ReplicatedRecords
-from utils.two_phase_commit.messages import Attempt, Compensated, Compensation, Transaction, Vote
+from utils.two_phase_commit.messages import (
+    Acknowledgement,
+    Attempt,
+    Compensated,
+    Compensation,
+    Decision,
+    Transaction,
+    Vote,
+    VoteKind,
+)
 from utils.two_phase_commit.participant import MemoryRecords
+from utils.two_phase_commit.watermark import Watermark
 
 log = get_logger()
 
@@ -26,15 +38,24 @@ class ReplicatedParticipant(ReplicatedRecords[Quantities], StockParticipant):
     def __init__(self, node: Consensus, machine: DatabaseMachine) -> None:
         super().__init__(node)
         self._machine = machine
+        # The attempts whose commit has met a bug here. The coordinator resends them, so a new leader soon knows them.
+        self._failed_commits: set[Attempt] = set()
 
     @property
     def records(self) -> MemoryRecords[Quantities]:
         return self._machine.records
 
-    async def prepare(self, transactions: Sequence[Transaction], finished_below: int) -> Sequence[Vote]:
+    async def prepare(self, transactions: Sequence[Transaction], finished: Watermark) -> Sequence[Vote]:
         orders = tuple(OrderedCopies(one.attempt, one.position, _copies(one.items), one.clock) for one in transactions)
-        votes: Sequence[Vote] = await self._propose(Prepare(orders, finished_below))
-        return votes
+        votes: Sequence[Vote] = await self._propose(Prepare(orders, finished.stored))
+        return list(map(self._abort_if_sold_out, votes, orders)) if self._failed_commits else votes
+
+    async def decide(self, decisions: Sequence[Decision]) -> Sequence[Acknowledgement]:
+        try:
+            return await super().decide(decisions)
+        except Internal:
+            self._failed_commits.update(decision.attempt for decision in decisions if decision.commit)
+            raise
 
     async def compensate(self, compensation: Compensation) -> Compensated:
         quantities = _copies(compensation.items)
@@ -59,6 +80,20 @@ class ReplicatedParticipant(ReplicatedRecords[Quantities], StockParticipant):
     def stock_of(self, book_keys: Iterable[str]) -> dict[str, int]:
         entries = {book_key: self._machine.keyspace.get(stock_key(book_key)) for book_key in book_keys}
         return {book_key: int(entry.value) for book_key, entry in entries.items() if entry is not None}
+
+    def _abort_if_sold_out(self, vote: Vote, order: OrderedCopies) -> Vote:
+        """A commit is final, so an order must not wait for its copies, even if they cannot be deducted yet.
+
+        Under presumed abort, a vote to abort need not be stored.
+        """
+        if vote.kind is not VoteKind.BUSY:
+            return vote
+        self._failed_commits.intersection_update(self.records.in_doubt)
+        sold: Counter[str] = Counter()
+        for attempt in self._failed_commits:
+            sold.update(self.records.by_order_id[attempt.order_id].work)
+        reasons = self._machine.keyspace.shortages(order.quantities, sold)
+        return replace(vote, kind=VoteKind.ABORT, reasons=reasons) if reasons else vote
 
     def _prepared(self) -> Sequence[Attempt]:
         return self.records.in_doubt

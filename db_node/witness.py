@@ -55,7 +55,7 @@ class DatabaseWitness(witness_pb2_grpc.WitnessServiceServicer):
         records = newest_orders(machine.records.by_order_id.values(), request.orders_max)
         return pb.Marks(
             orders=[known_order(record) for record in records if record.position],
-            finished_below=machine.records.finished_below,
+            finished_below=machine.records.finished.below,
             is_behind=bool(approved.order_id) and not machine.is_committed(approved.order_id, approved.position),
             identity=_identity(machine),
             database_index=machine.changes.revision,

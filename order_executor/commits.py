@@ -9,7 +9,7 @@ from utils.pb.archive_pb2_grpc import ArchiveServiceStub
 from utils.pb.fulfilment_pb2 import ListOrdersRequest
 from utils.pb.order_queue_pb2 import OrderRecord
 from utils.pb.two_phase_commit_pb2 import ListCommitsResponse
-from utils.two_phase_commit.convert import attempt_to_proto
+from utils.two_phase_commit.convert import attempt_to_proto, finished_fields
 from utils.two_phase_commit.decision_log import PublishFinished
 from utils.wire.convert import payment_method_from_proto
 
@@ -17,11 +17,11 @@ from utils.wire.convert import payment_method_from_proto
 async def list_commits(archive: ArchiveServiceStub, election: Election, after: int) -> ListCommitsResponse:
     """`archive` is a stub of the queue's ArchiveService. Raises ServiceError."""
     page = await archive.ListOutcomes(ListOrdersRequest(after=after), timeout=OPERATION_TIMEOUT_S)
-    if page.orders and page.orders[-1].position >= election.decisions.finished_below:
+    if page.orders and page.orders[-1].position >= election.decisions.finished.first_uncovered:
         # A deposed leader could lack a decision that is not fully acknowledged. Only the leader can record this no-op.
         await election.record([PublishFinished(0)], epoch=election.status.epoch)
     response = ListCommitsResponse(
-        next=page.next, finished_below=election.decisions.finished_below, is_partial=page.is_partial
+        next=page.next, is_partial=page.is_partial, **finished_fields(election.decisions.finished)
     )
     for record in page.orders:
         decision = election.decisions.decision(record.order_id)

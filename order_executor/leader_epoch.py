@@ -7,7 +7,7 @@
 | A participant keeps voting BUSY. | The same, after some attempts. | They are released after each attempt. |
 | Code raises after the decision. | It is set aside, and that step is retried. | Each stays until its step succeeds. |
 
-In each case, `failing` has the step and its error for `status`, and the watermark stays below the order.
+In each case, `failing` has the step and its error for `status`, and the watermark passes the order after a while.
 """
 
 import asyncio
@@ -41,6 +41,7 @@ from utils.two_phase_commit.coordinator import Coordinator
 from utils.two_phase_commit.decision_log import PublishFinished
 from utils.two_phase_commit.io.participant_service import Participant
 from utils.two_phase_commit.messages import Attempt
+from utils.two_phase_commit.watermark import StoredWatermark, Watermark
 
 log = get_logger()
 
@@ -55,6 +56,9 @@ REFUSED_ATTEMPTS_MAX = 10
 # Old decisions are garbage-collected in batches that span at least this many queue positions. A position is an index in
 # the queue's log, and each order adds up to three entries to that log.
 PUBLISH_POSITIONS = 256
+# The watermark passes an unfinished order once it is this many positions old. A healthy order never is, so usually the
+# watermark has no exceptions.
+STUCK_POSITIONS = 1_024
 _TAKE = "take the order"
 
 
@@ -172,19 +176,19 @@ class LeaderEpoch:
                 # Once its claim is released, the queue hands the order out again.
                 self._postpone(order_id, error, then=lambda: None)
             self._rotation.took(len(claimed.orders))
-            await self._publish_finished(claimed.ended_below)
+            await self._publish_finished(claimed.ended)
 
     async def _dequeue(self) -> Claimed:
         room = self._rotation.room(self._in_flight_max - len(self._placed))
         return await self._queue.dequeue(self.epoch, [*self._orders, *self._postponed], room, POLL_WAIT_S)
 
-    async def _publish_finished(self, ended_below: int) -> None:
+    async def _publish_finished(self, ended: StoredWatermark) -> None:
         """Deletes the decisions that all participants have acknowledged, once enough of them have accumulated."""
-        publishable = self._decisions.all_finished_below(ended_below) - self._decisions.finished_below
-        if publishable >= PUBLISH_POSITIONS:
+        finished = self._decisions.finished_among(ended).passing_only(STUCK_POSITIONS)
+        if finished.below - self._decisions.finished.below >= PUBLISH_POSITIONS:
             with contextlib.suppress(ServiceError):
                 # If this command fails, the leader submits it again after its next poll of the queue.
-                await self._steps.records.submit(PublishFinished(ended_below))
+                await self._steps.records.submit(PublishFinished(finished.stored))
 
     async def _rotate(self) -> None:
         """Drains the orders in flight, so that the next leader need not restart them, and transfers the leadership.

@@ -12,6 +12,7 @@ from utils.domain.order_result import OrderResult
 from utils.rpc.errors import NotLeader, ServiceError
 from utils.two_phase_commit.actions import OrderDecision
 from utils.two_phase_commit.decision_log import Command, DecisionLog
+from utils.two_phase_commit.watermark import StoredWatermark
 
 
 class ClaimedOrder(msgspec.Struct, frozen=True):
@@ -22,10 +23,11 @@ class ClaimedOrder(msgspec.Struct, frozen=True):
 
 
 class Claimed(msgspec.Struct, frozen=True):
-    """The response to a dequeue. All orders below the queue position `ended_below` are completed."""
+    """The response to a dequeue."""
 
     orders: Sequence[ClaimedOrder] = ()
-    ended_below: int = 0
+    # The completed orders. This is a number until the shop's format level allows a watermark with exceptions.
+    ended: StoredWatermark = 0
     # The claimed orders that met a bug on their way from the queue, or that this program cannot execute, by id.
     unusable: Mapping[str, ServiceError] = {}
 

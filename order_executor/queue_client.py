@@ -14,6 +14,7 @@ from utils.raft.io.service_errors import raft_errors
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.containment import report_bug
 from utils.rpc.errors import FailedPrecondition, Internal, ServiceError
+from utils.two_phase_commit.convert import watermark_from_proto
 from utils.wire import convert
 
 
@@ -57,7 +58,8 @@ class OrderQueueClient:
                 unusable[order_id] = FailedPrecondition(why)
             else:
                 orders.append(claimed)
-        return Claimed(orders, response.ended_below, unusable)
+        ended = watermark_from_proto(response.ended) if response.HasField("ended") else response.ended_below
+        return Claimed(orders, ended, unusable)
 
     async def complete(self, results: Sequence[OrderResult]) -> Sequence[None]:
         messages = [

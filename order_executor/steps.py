@@ -88,7 +88,7 @@ class StepSender:
             case actions.Propose(decision):
                 recorded = await self._propose(order, clock.decide(decision))
                 if recorded is None:
-                    return order.handle(coordinator.confirmed, self._decisions.finished_below)
+                    return order.handle(coordinator.confirmed, self._decisions.finished)
                 clocks = logged_clocks(recorded.history)
                 log.info("decided", **recorded.attempt.log_fields, commit=recorded.commit, event_clocks=clocks)
                 annotate_decision(recorded.attempt, commit=recorded.commit)
@@ -120,7 +120,7 @@ class StepSender:
                 # Only the current leader may raise an alarm, so first submit a no-op to confirm that this node is still
                 # the leader.
                 await self.records.submit(PublishFinished(0))
-                following = order.handle(coordinator.confirmed, self._decisions.finished_below)
+                following = order.handle(coordinator.confirmed, self._decisions.finished)
                 if coordinator.is_finished:
                     why = "the queue returned a fully acknowledged order: it has lost its data or was replaced"
                     following.append(actions.Alarm(order.order_id, why))
@@ -147,6 +147,6 @@ class StepSender:
 
     def _prepare_batcher(self, participant: Participant) -> Batcher[Transaction, Vote]:
         return Batcher(
-            lambda transactions: participant.prepare(transactions, self._decisions.finished_below),
+            lambda transactions: participant.prepare(transactions, self._decisions.finished),
             start=self._tasks.create_task,
         )

@@ -37,14 +37,14 @@ class ExecutorWitness(witness_pb2_grpc.WitnessServiceServicer):
         approved = request.approved
 
         def is_behind() -> bool:
-            is_kept = approved.position >= max(1, log.finished_below)
+            is_kept = approved.position > 0 and not log.finished.covers(approved.position)
             return is_kept and log.decision(approved.order_id) is None
 
         if is_behind() or status.epoch < request.epoch:
             # A deposed leader is behind too. Only the current one can record this no-op.
             await self._election.record([PublishFinished(0)], epoch=status.epoch)
         marks = pb.Marks(
-            finished_below=log.finished_below, is_behind=is_behind(), election=self._kind, epoch=status.epoch
+            finished_below=log.finished.below, is_behind=is_behind(), election=self._kind, epoch=status.epoch
         )
         for it in newest_orders(log.page(0, log.retained_count), request.orders_max):
             attempt = attempt_to_proto(it.attempt)

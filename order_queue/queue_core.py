@@ -35,6 +35,7 @@ from utils.clocks.history import ORDER_QUEUE, append_event, last_clock, unpack_c
 from utils.clocks.vector_clock import VectorClock
 from utils.domain.order_record import OrderRecord
 from utils.domain.order_result import OrderResult, OrderState
+from utils.two_phase_commit.watermark import Watermark
 
 
 class CompletedOrders(Protocol):
@@ -89,13 +90,15 @@ class QueueCore:
         """Counts the pending orders that come before the given order. Raises KeyError if that order is not pending."""
         return self._heap.ahead_of(order_id, excluding=excluding)
 
-    def oldest_pending(self) -> OrderRecord | None:
-        # Dictionaries keep insertion order, so the first record has the lowest position.
-        return next(iter(self._pending.values()), None)
-
-    def first_pending_position(self) -> int | None:
-        oldest = self.oldest_pending()
-        return None if oldest is None else oldest.position
+    def completed(self, next_position: int, claimed: Collection[str]) -> Watermark:
+        """Returns the watermark of the completed orders. It stops at the oldest order that no executor has claimed."""
+        exceptions: list[int] = []
+        # Dictionaries keep insertion order, so the positions ascend.
+        for order_id, record in self._pending.items():
+            if order_id not in claimed:
+                return Watermark(record.position, tuple(exceptions))
+            exceptions.append(record.position)
+        return Watermark(next_position, tuple(exceptions))
 
     def pending_record(self, order_id: str) -> OrderRecord | None:
         return self._pending.get(order_id)

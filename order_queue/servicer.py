@@ -8,7 +8,6 @@ from order_queue import log_format, queue_commands as commands, validation
 from order_queue.lab_reports import record_for_lab, record_results_for_lab
 from order_queue.measures import measure
 from order_queue.replica import QueueReplica, known, now_ms, poll_deadline, queue_full, remaining_s
-from order_queue.starvation import starvation
 from order_queue.status_servicer import StatusServicer
 from order_queue.wakeups import WORK
 from utils.clocks.history import last_clock
@@ -22,6 +21,8 @@ from utils.pb import order_queue_pb2 as pb
 from utils.rpc.containment import report_bug
 from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import FailedPrecondition, Internal, NotLeader, ResourceExhausted
+from utils.two_phase_commit.convert import watermark_to_proto
+from utils.two_phase_commit.watermark import EXCEPTIONS_LEVEL
 from utils.wire.convert import onward_clock_to_proto, packed_history_from_proto, queued_order_to_proto
 
 log = get_logger()
@@ -168,7 +169,7 @@ class QueueServicer(StatusServicer):
         # If the queue is full, refuse the order before it reaches the log. Only the leader makes this check, because
         # a follower's count of orders may be stale.
         if self._node.status.ready:
-            full = self._machine.full(self._bounds) or self._machine.out_of_memory() or starvation(self._replica)
+            full = self._machine.full(self._bounds) or self._machine.out_of_memory() or self._starvation.refusal()
             if full is not None:
                 raise queue_full(full)
         command = self._admitted(command)
@@ -197,16 +198,16 @@ class QueueServicer(StatusServicer):
         return queue_full(result)
 
     def _poll_response(self, records: Sequence[OrderRecord]) -> pb.DequeueResponse:
-        """Builds the response to a poll. Its `ended_below` field says that all orders at lower positions are completed.
+        """Builds the response to a poll, with the watermark of the completed orders.
 
-        `ended_below` is correct even on a deposed leader: completion is final, and new orders get higher positions.
+        That is correct even on a deposed leader: completion is final, and new orders get higher positions.
         """
         if self._wakeups.is_paused:
             # An order that has just completed is still pending in the backup, which needs its decision.
             return pb.DequeueResponse()
-        first_pending = self._queue.first_pending_position()
-        ended_below = first_pending if first_pending is not None else self._replica.last_applied + 1
-        response = pb.DequeueResponse(ended_below=ended_below)
+        ended = self._queue.completed(self._replica.last_applied + 1, self._claims.held)
+        with_exceptions = watermark_to_proto(ended) if self._machine.active_level >= EXCEPTIONS_LEVEL else None
+        response = pb.DequeueResponse(ended_below=ended.first_uncovered, ended=with_exceptions)
         for record in records:
             try:
                 response.orders.append(_claimed_order(self._replica.texts.open_record(record)))

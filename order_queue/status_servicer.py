@@ -4,7 +4,7 @@ from order_queue import validation
 from order_queue.capacity import capacity_problem
 from order_queue.lab_reports import completed_for_lab
 from order_queue.replica import QueueReplica
-from order_queue.starvation import STARVING, starvation
+from order_queue.starvation import STARVING, Starvation
 from utils.pb import order_queue_pb2 as pb, order_queue_pb2_grpc
 from utils.rpc.dispatch import CallContext
 
@@ -18,6 +18,7 @@ class StatusServicer(order_queue_pb2_grpc.OrderQueueServiceServicer):
         self._queue = replica.machine.queue
         self._claims = replica.claims
         self._bounds = replica.bounds
+        self._starvation = Starvation(replica)
 
     async def GetQueueStats(self, request: pb.GetQueueStatsRequest, context: CallContext) -> pb.GetQueueStatsResponse:
         await self._replica.confirm_leadership(context)
@@ -46,6 +47,6 @@ class StatusServicer(order_queue_pb2_grpc.OrderQueueServiceServicer):
             ],
             pending=self._queue.pending_count,
             ended=self._machine.completed_count,
-            capacity_problem=STARVING if starvation(self._replica) else capacity_problem(self._machine, self._bounds),
+            capacity_problem=STARVING if self._starvation.refusal() else capacity_problem(self._machine, self._bounds),
             completed=completed_for_lab(self._machine, min(request.max_completed, validation.HANDED_OUT_MAX)),
         )

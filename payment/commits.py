@@ -8,6 +8,7 @@ from payment.simulated_gateway import SimulatedGateway
 from utils.two_phase_commit.io.journal import StoredRecords
 from utils.two_phase_commit.messages import Attempt
 from utils.two_phase_commit.participant import Phase, Record
+from utils.two_phase_commit.watermark import StoredWatermark, Watermark
 
 
 class Commit(msgspec.Struct, frozen=True):
@@ -25,12 +26,12 @@ class Commits(msgspec.Struct, frozen=True):
     """A page of committed orders, and the decision log's watermark at the time."""
 
     orders: tuple[Commit, ...]
-    finished_below: int
+    finished: StoredWatermark = msgspec.field(name="finished_below")
 
 
 def restore(commits: Commits, records: StoredRecords[Charge], payments: Payments, gateway: SimulatedGateway) -> int:
     """Returns the number of orders of which the journal lacked anything. Idempotent."""
-    records.finish_below(commits.finished_below)
+    records.finish(Watermark.of(commits.finished))
     return sum(_restore(order, records, payments, gateway) for order in commits.orders)
 
 
@@ -52,7 +53,8 @@ def _restore(order: Commit, records: StoredRecords[Charge], payments: Payments, 
     code = order.confirmation_code or gateway.confirmation_code(attempt)
     record = records.get(attempt.order_id)
     lacked_record = False
-    if attempt.epoch and order.position >= records.finished_below:
+    is_finished = records.finished.covers(order.position)
+    if attempt.epoch and not is_finished:
         if record is not None and (record.attempt, record.phase) == (attempt, Phase.PREPARED):
             # This journal has the vote, and the decision is on its way.
             return False
@@ -63,13 +65,15 @@ def _restore(order: Commit, records: StoredRecords[Charge], payments: Payments, 
         # A fully acknowledged order needs no record. This hold is from a late Prepare that reached the empty journal,
         # and releasing it later would void the restored capture.
         records.put(Record(record.attempt, Phase.ABORTED, record.position))
-    lacked_payment = _restore_payment(order, code, payments)
+    # Payments that are later than a stuck order may be evicted, but its own is not.
+    is_evicted = is_finished and payments.is_evicted(attempt.order_id, order.position)
+    lacked_payment = not is_evicted and _restore_payment(order, code, payments)
     return lacked_record or lacked_payment
 
 
 def _restore_payment(order: Commit, confirmation_code: str, payments: Payments) -> bool:
     order_id = order.attempt.order_id
-    if not order.charge.instrument.method.is_simulated or payments.is_evicted(order_id, order.position):
+    if not order.charge.instrument.method.is_simulated:
         return False
     payment = before = payments.get(order_id)
     if payment is None or not payment.was_captured:

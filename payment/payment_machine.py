@@ -26,6 +26,7 @@ from utils.storage.formats import Format
 from utils.two_phase_commit.io.journal import IN_MEMORY, StoredRecords
 from utils.two_phase_commit.messages import Acknowledgement, Attempt, Compensated, Compensation, Decide, Decision, Vote
 from utils.two_phase_commit.participant import ParticipantCore, Record
+from utils.two_phase_commit.watermark import StoredWatermark, Watermark
 
 
 class ChargedOrder(msgspec.Struct, frozen=True):
@@ -39,7 +40,7 @@ class ChargedOrder(msgspec.Struct, frozen=True):
 
 class PreparePayment(msgspec.Struct, frozen=True, tag="Prepare"):
     orders: tuple[ChargedOrder, ...]
-    finished_below: int
+    finished: StoredWatermark = msgspec.field(name="finished_below")
 
 
 class RefundPayment(msgspec.Struct, frozen=True, tag="Refund"):
@@ -79,9 +80,17 @@ class _State(msgspec.Struct, frozen=True):
     is_rebuilding: bool
 
 
-COMMAND: Final[Format[Command]] = Format("a command of payment", Command, version=3)
-SNAPSHOT: Final[Format[_State]] = Format("a snapshot of payment", _State, version=2)
+COMMAND: Final[Format[Command]] = Format("a command of payment", Command, version=4)
+SNAPSHOT: Final[Format[_State]] = Format("a snapshot of payment", _State, version=3)
 LIMIT_VERSION: Final = 3
+
+
+def encode(command: Command) -> bytes:
+    """Only a watermark with exceptions needs version 4."""
+    match command.change:
+        case PreparePayment(finished=Watermark()) | RestorePayments(Commits(finished=Watermark())):
+            return COMMAND.encode(command, version=4)
+    return COMMAND.encode(command, version=3)
 
 
 class PaymentMachine:
@@ -100,9 +109,9 @@ class PaymentMachine:
     def apply(self, index: int, command: bytes) -> Result:
         decoded = COMMAND.decode(command)
         with self.journal.transaction():
-            finished_below = self.records.finished_below
+            finished = self.records.finished
             result = self._apply(decoded.change, decoded.gateway)
-            has_advanced = self.records.finished_below > finished_below
+            has_advanced = self.records.finished != finished
             if has_advanced:
                 self._make_room(self.records.evict_finished())
         if has_advanced:
@@ -136,7 +145,8 @@ class PaymentMachine:
         """Implements utils.raft.state_machine.Capturing."""
         journal = self.journal.database.serialize()
         is_rebuilding = self.is_rebuilding
-        return lambda: SNAPSHOT.encode(_State(zlib.compress(journal, level=1), is_rebuilding))
+        version = 3 if self.records.finished.exceptions else 2
+        return lambda: SNAPSHOT.encode(_State(zlib.compress(journal, level=1), is_rebuilding), version=version)
 
     def restore(self, snapshot: bytes) -> None:
         state = SNAPSHOT.decode(snapshot)
@@ -146,15 +156,15 @@ class PaymentMachine:
     def contents(self) -> Iterable[object]:
         """Implements utils.cluster.digest_service.Comparable."""
         limits = (self.retention.payments_max, self.retention.evicted_below)
-        header = (self.is_rebuilding, self.records.finished_below, limits)
+        header = (self.is_rebuilding, self.records.finished.stored, limits)
         return chain([header], _rows(self.journal.database.serialize()))
 
     def _apply(self, change: Change, gateway: SimulatedGateway) -> Result:
         payments = Payments(self.journal.database, gateway)
         core = ParticipantCore(payments, self.records, host=PAYMENT)
         match change:
-            case PreparePayment(orders, finished_below):
-                self.records.finish_below(finished_below)
+            case PreparePayment(orders, finished):
+                self.records.finish(Watermark.of(finished))
                 return tuple(core.prepare(one.attempt, one.position, one.charge, one.clock) for one in orders)
             case Decide(decisions):
                 return tuple(core.decide(decision) for decision in decisions)
@@ -180,13 +190,13 @@ class PaymentMachine:
         except FailedPrecondition as refusal:
             return refusal
         # A retry must get the same code, so the payment now counts as a new one.
-        self.retention.note_positions({refund.order_id: self.records.finished_below})
+        self.retention.note_positions({refund.order_id: self.records.finished.below})
         return compensated
 
     def _make_room(self, positions: dict[str, int]) -> None:
         """`positions` has the orders that have just finished or were just restored, by id."""
         self.retention.note_positions(positions)
-        self.retention.evict(self.records.finished_below, added=len(positions))
+        self.retention.evict(self.records.finished.below, added=len(positions))
 
 
 def _rows(journal: bytes) -> Iterator[object]:

@@ -37,7 +37,7 @@ from utils.rpc.errors import ServiceError
 from utils.runtime.retries import Backoff, is_worth_logging, retry
 from utils.runtime.tasks import background
 from utils.storage.durable_files import sync_directory
-from utils.two_phase_commit.convert import attempt_from_proto
+from utils.two_phase_commit.convert import attempt_from_proto, watermark_from_proto
 from utils.two_phase_commit.io.journal import REBUILDING_FILE, JournalledParticipant
 from utils.two_phase_commit.messages import Attempt
 from utils.wire.convert import instrument_from_proto
@@ -106,7 +106,8 @@ class CommitReader:
     async def _restore_page(self, coordinator: CoordinatorServiceStub, after: int) -> pb.ListCommitsResponse:
         async def read_and_store() -> tuple[pb.ListCommitsResponse, int]:
             page = await coordinator.ListCommits(pb.ListCommitsRequest(after=after), timeout=_TIMEOUT_S)
-            return page, await self._store(Commits(tuple(map(_commit, page.orders)), page.finished_below))
+            finished = watermark_from_proto(page.finished, page.finished_below)
+            return page, await self._store(Commits(tuple(map(_commit, page.orders)), finished.stored))
 
         backoff = Backoff(longest_s=_PAUSE_S_MAX)
         page, restored = await retry(read_and_store, on=ServiceError, backoff=backoff, on_failure=_log_failure)

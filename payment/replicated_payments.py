@@ -25,6 +25,7 @@ from utils.two_phase_commit.io.journal import StoredRecords
 from utils.two_phase_commit.io.journal_capture import STILL_REBUILDING
 from utils.two_phase_commit.io.replica import ReplicatedRecords
 from utils.two_phase_commit.messages import Attempt, Compensated, Compensation, Transaction, Vote
+from utils.two_phase_commit.watermark import Watermark
 
 log = get_logger()
 
@@ -47,10 +48,10 @@ class ReplicatedPayments(ReplicatedRecords[Charge]):
     def records(self) -> StoredRecords[Charge]:
         return self._machine.records
 
-    async def prepare(self, transactions: Sequence[Transaction], finished_below: int) -> Sequence[Vote]:
+    async def prepare(self, transactions: Sequence[Transaction], finished: Watermark) -> Sequence[Vote]:
         work = self.payments.work
         orders = tuple(ChargedOrder(one.attempt, one.position, work(one), one.clock) for one in transactions)
-        votes: Sequence[Vote] = await self._propose(payment_machine.PreparePayment(orders, finished_below))
+        votes: Sequence[Vote] = await self._propose(payment_machine.PreparePayment(orders, finished.stored))
         return votes
 
     async def compensate(self, compensation: Compensation) -> Compensated:
@@ -105,4 +106,4 @@ class ReplicatedPayments(ReplicatedRecords[Charge]):
         return self.records.in_doubt()
 
     def _encode(self, change: payment_machine.Change) -> bytes:
-        return payment_machine.COMMAND.encode(payment_machine.Command(self._gateway, change))
+        return payment_machine.encode(payment_machine.Command(self._gateway, change))

@@ -86,7 +86,7 @@ class PaymentServicer(payment_pb2_grpc.PaymentServiceServicer, witness_pb2_grpc.
         held_ids = [attempt.order_id for attempt in self._records.in_doubt()]
         records = map(self._records.get, {*pending_ids, *held_ids})
         orders = [known_order(record) for record in records if record is not None and record.position]
-        return Marks(orders=orders, finished_below=self._records.finished_below)
+        return Marks(orders=orders, finished_below=self._records.finished.below)
 
     def _needs_rebuild(self, captured_ids: Iterable[str]) -> bool:
         if self._is_rebuilding():

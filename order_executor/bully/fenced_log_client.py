@@ -8,6 +8,7 @@ from utils.rpc.cluster import ClusterChannel
 from utils.rpc.errors import Internal
 from utils.two_phase_commit import decision_convert as convert
 from utils.two_phase_commit.actions import OrderDecision
+from utils.two_phase_commit.convert import watermark_from_proto
 from utils.two_phase_commit.decision_log import Command, DecisionLog
 from utils.two_phase_commit.fenced_log import Epoch
 
@@ -56,4 +57,5 @@ class FencedLogClient:
             decisions += [convert.order_decision_from_proto(decision) for decision in response.decisions]
             if not response.more:
                 break
-        log.replace(decisions, response.unfinished_order_ids, response.finished_below, response.forgotten_count)
+        finished = watermark_from_proto(response.finished, response.finished_below)
+        log.replace(decisions, response.unfinished_order_ids, finished, response.forgotten_count)

@@ -59,7 +59,13 @@ LEVELS: Final[dict[int, dict[Stored, int]]] = {
     # Release 1.2. The queue encrypts texts with its own key (order_queue/texts.py).
     17: {Stored.INVOICE_EDITION: 3},
     # Release 3.1. The watermarks can pass an order that is stuck.
-    18: {},
+    18: {
+        Stored.DATABASE_COMMANDS: 8,
+        Stored.DATABASE_SNAPSHOT: 7,
+        Stored.DECISION_LOG: 4,
+        Stored.PAYMENT_COMMANDS: 4,
+        Stored.PAYMENT_SNAPSHOT: 3,
+    },
 }
 FIRST_LEVEL: Final = min(LEVELS)
 NEWEST_LEVEL: Final = max(LEVELS)

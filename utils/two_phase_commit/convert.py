@@ -4,6 +4,7 @@ Every `..._from_proto` raises InvalidArgument for a value that is missing or out
 """
 
 from collections.abc import Sequence
+from typing import Any
 
 from utils.domain.money import AMOUNT_CENTS_MAX
 from utils.domain.order import ITEMS_MAX, ORDER_ID, QUANTITY_MAX, TITLE_LENGTH_MAX, PricedItem
@@ -20,6 +21,7 @@ from utils.two_phase_commit.messages import (
     Vote,
     VoteKind,
 )
+from utils.two_phase_commit.watermark import Watermark
 from utils.wire import convert
 
 # SQLite and msgpack keep these numbers as signed 64-bit integers.
@@ -48,6 +50,22 @@ def position_from_proto(position: int) -> int:
     if position > NUMBER_MAX:
         raise InvalidArgument(f"a position must be at most {NUMBER_MAX}")
     return position
+
+
+def watermark_to_proto(watermark: Watermark) -> order_pb2.Watermark:
+    return order_pb2.Watermark(below=watermark.below, exceptions=watermark.exceptions)
+
+
+def watermark_from_proto(message: order_pb2.Watermark, below: int = 0) -> Watermark:
+    """`below` is the field beside `message` that has the watermark up to its first exception."""
+    with_exceptions = Watermark(position_from_proto(message.below)).without(message.exceptions)
+    return with_exceptions.merge(Watermark(position_from_proto(below)))
+
+
+def finished_fields(finished: Watermark) -> dict[str, Any]:
+    """Returns the two fields that carry the watermark. A participant that reads only the first evicts less."""
+    with_exceptions = watermark_to_proto(finished) if finished.exceptions else None
+    return {"finished_below": finished.first_uncovered, "finished": with_exceptions}
 
 
 def transaction_to_proto(transaction: Transaction) -> pb.Transaction:

@@ -46,6 +46,7 @@ from utils.two_phase_commit.actions import (
     TryAgain,
 )
 from utils.two_phase_commit.messages import Acknowledgement, Attempt, Decision, Vote, VoteKind
+from utils.two_phase_commit.watermark import Watermark
 
 PREPARE_TRIES_MAX = 3
 # A rejection needs a reason. This one stands in if a participant votes abort without one.
@@ -206,9 +207,9 @@ class Coordinator:
         self._is_result_stored = True
         return self._conclude()
 
-    def confirmed(self, finished_below: int) -> list[Action]:
-        """Handles the log's response to ConfirmFinished: all orders below `finished_below` are fully acknowledged."""
-        if self._position < finished_below:
+    def confirmed(self, finished: Watermark) -> list[Action]:
+        """Handles the log's response to ConfirmFinished: the orders that `finished` covers are fully acknowledged."""
+        if finished.covers(self._position):
             return self.finished()
         return [self._alarm("a participant reports the order as fully acknowledged, but the decision log does not")]
 

@@ -8,9 +8,15 @@ from utils.domain.order import REASONS_MAX
 from utils.pb import decision_log_pb2 as pb
 from utils.rpc.errors import InvalidArgument
 from utils.two_phase_commit.actions import OrderDecision
-from utils.two_phase_commit.convert import attempt_from_proto, attempt_to_proto
+from utils.two_phase_commit.convert import (
+    attempt_from_proto,
+    attempt_to_proto,
+    watermark_from_proto,
+    watermark_to_proto,
+)
 from utils.two_phase_commit.decision_log import Command, PublishFinished, RecordDecision, RecordFinished
 from utils.two_phase_commit.fenced_log import Epoch
+from utils.two_phase_commit.watermark import Watermark
 from utils.wire.convert import order_id_from_proto, packed_history_from_proto, reason_from_proto, reason_to_proto
 
 NAME_LENGTH_MAX = 64
@@ -61,8 +67,10 @@ def command_to_proto(command: Command) -> pb.DecisionCommand:
             return pb.DecisionCommand(decision=order_decision_to_proto(decision))
         case RecordFinished(order_id):
             return pb.DecisionCommand(finished_order_id=order_id)
-        case PublishFinished(ended_below):
-            return pb.DecisionCommand(ended_below=ended_below)
+        case PublishFinished(ended):
+            if isinstance(ended, Watermark):
+                return pb.DecisionCommand(ended=watermark_to_proto(ended))
+            return pb.DecisionCommand(ended_below=ended)
 
 
 def command_from_proto(message: pb.DecisionCommand) -> Command:
@@ -73,5 +81,7 @@ def command_from_proto(message: pb.DecisionCommand) -> Command:
             return RecordFinished(order_id_from_proto(message.finished_order_id))
         case "ended_below":
             return PublishFinished(message.ended_below)
+        case "ended":
+            return PublishFinished(watermark_from_proto(message.ended))
         case _:
-            raise InvalidArgument("a command must set decision, finished_order_id or ended_below")
+            raise InvalidArgument("a command must set decision, finished_order_id, ended_below or ended")

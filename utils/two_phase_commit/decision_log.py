@@ -3,9 +3,9 @@
 The first decision recorded for an order is final, and a later proposal gets that decision as its response. An order
 without a decision was not committed (presumed abort).
 
-The queue reports a position in its log below which all orders are completed. Once those orders are also fully
-acknowledged, the log garbage-collects their decisions and keeps only the position. Such an order cannot be decided
-again, because it can no longer be dequeued and participants refuse to prepare it.
+The queue reports a watermark of the completed orders (watermark.py). Once those orders are also fully acknowledged, the
+log garbage-collects their decisions and keeps only the watermark. Such an order cannot be decided again, because it can
+no longer be dequeued and participants refuse to prepare it.
 """
 
 import itertools
@@ -18,6 +18,7 @@ from utils.domain.order_ids import order_ids_in
 from utils.storage.formats import Format
 from utils.two_phase_commit.actions import OrderDecision
 from utils.two_phase_commit.messages import Attempt, Resolution, ResolutionKind
+from utils.two_phase_commit.watermark import StoredWatermark, Watermark
 
 
 class RecordDecision(msgspec.Struct, frozen=True, tag="RecordDecision"):
@@ -33,10 +34,11 @@ class RecordFinished(msgspec.Struct, frozen=True, tag="RecordFinished"):
 class PublishFinished(msgspec.Struct, frozen=True, tag="PublishFinished"):
     """Advances the garbage-collection watermark.
 
-    The queue has reported that all orders at positions below `ended_below` are completed.
+    The queue has reported that the orders which `ended` covers are completed. A number stops at the first order that is
+    not fully acknowledged, whereas a `Watermark` passes such orders.
     """
 
-    ended_below: int
+    ended: StoredWatermark = msgspec.field(name="ended_below")
 
 
 Command = RecordDecision | RecordFinished | PublishFinished
@@ -46,13 +48,22 @@ class _DecisionState(msgspec.Struct, frozen=True):
     # The decisions are listed in the order in which they were recorded.
     decisions: tuple[OrderDecision, ...]
     unfinished: tuple[str, ...]
-    finished_below: int = 0
+    finished: StoredWatermark = msgspec.field(default=0, name="finished_below")
     forgotten: int = 0
 
 
-COMMANDS: Format[Sequence[Command]] = Format("commands of the decision log", tuple[Command, ...], version=3)
-encode = COMMANDS.encode
-SNAPSHOT: Format[_DecisionState] = Format("a snapshot of the decision log", _DecisionState, version=3)
+COMMANDS: Format[Sequence[Command]] = Format("commands of the decision log", tuple[Command, ...], version=4)
+SNAPSHOT: Format[_DecisionState] = Format("a snapshot of the decision log", _DecisionState, version=4)
+_WITHOUT_EXCEPTIONS = 3
+
+
+def has_exceptions(commands: Sequence[Command]) -> bool:
+    """Whether the commands need the newest format."""
+    return any(isinstance(command, PublishFinished) and isinstance(command.ended, Watermark) for command in commands)
+
+
+def encode(commands: Sequence[Command]) -> bytes:
+    return COMMANDS.encode(commands, version=None if has_exceptions(commands) else _WITHOUT_EXCEPTIONS)
 
 
 class DecisionLog:
@@ -66,8 +77,8 @@ class DecisionLog:
         # This dict serves as an insertion-ordered set of order ids.
         self._unfinished: dict[str, None] = {}
         self.evicted_count = 0
-        # Every order below this position of the queue's log is fully acknowledged.
-        self.finished_below = 0
+        # These orders are fully acknowledged, and their decisions are evicted.
+        self.finished = Watermark()
 
     def decision(self, order_id: str) -> OrderDecision | None:
         return self._decisions.get(order_id)
@@ -76,10 +87,10 @@ class DecisionLog:
         """The decisions that a new leader has to deliver, oldest first."""
         return [self._decisions[order_id] for order_id in self._unfinished]
 
-    def all_finished_below(self, ended_below: int) -> int:
-        """Returns what `finished_below` would be after applying PublishFinished(ended_below)."""
-        lowest = min((self._decisions[order_id].position for order_id in self._unfinished), default=ended_below)
-        return max(self.finished_below, min(ended_below, lowest))
+    def finished_among(self, ended: StoredWatermark) -> Watermark:
+        """Returns those of the completed orders that are fully acknowledged. See `PublishFinished`."""
+        finished = Watermark.of(ended).without(self._decisions[order_id].position for order_id in self._unfinished)
+        return Watermark(finished.first_uncovered) if isinstance(ended, int) else finished
 
     @property
     def finished_count(self) -> int:
@@ -104,23 +115,24 @@ class DecisionLog:
         decisions = [self._decisions[order_id] for order_id in order_ids if order_id in self._decisions]
         unfinished = [order_id for order_id in order_ids if order_id in self._unfinished]
         copy = DecisionLog()
-        copy.replace(decisions, unfinished, self.finished_below, self.evicted_count)
+        copy.replace(decisions, unfinished, self.finished, self.evicted_count)
         return copy
 
     def record(self, command: Command) -> OrderDecision | None:
         """Applies a command and returns the order's decision. Returns None for PublishFinished or an evicted order."""
         match command:
             case RecordDecision(decision):
-                if decision.order_id not in self._decisions and decision.position >= self.finished_below:
+                if decision.order_id not in self._decisions and not self.finished.covers(decision.position):
                     self._decisions[decision.order_id] = decision
                     self._unfinished[decision.order_id] = None
                 return self._decisions.get(decision.order_id)
             case RecordFinished(order_id):
                 self._unfinished.pop(order_id, None)
                 return self._decisions.get(order_id)
-            case PublishFinished(ended_below):
-                below = self.finished_below = self.all_finished_below(ended_below)
-                kept = {order_id: one for order_id, one in self._decisions.items() if one.position >= below}
+            case PublishFinished(ended):
+                self.finished = self.finished.merge(self.finished_among(ended))
+                is_evicted = self.finished.covers
+                kept = {order_id: one for order_id, one in self._decisions.items() if not is_evicted(one.position)}
                 self.evicted_count += len(self._decisions) - len(kept)
                 self._decisions = kept
                 return None
@@ -135,26 +147,27 @@ class DecisionLog:
         return len(self._decisions)
 
     def replace(
-        self, decisions: Sequence[OrderDecision], unfinished: Iterable[str], finished_below: int, evicted_count: int
+        self, decisions: Sequence[OrderDecision], unfinished: Iterable[str], finished: Watermark, evicted_count: int
     ) -> None:
         """Replaces this log's state with a copy of another log's state. `unfinished` is a collection of order ids."""
         self._decisions = {decision.order_id: decision for decision in decisions}
         self._unfinished = dict.fromkeys(unfinished)
-        self.finished_below = finished_below
+        self.finished = finished
         self.evicted_count = evicted_count
 
     def contents(self) -> Iterable[object]:
         """Implements utils.cluster.digest_service.Comparable."""
-        counts = (self.finished_below, self.evicted_count)
+        counts = (self.finished.stored, self.evicted_count)
         return [counts, *self._decisions.values(), *self._unfinished]
 
     def snapshot(self) -> bytes:
         decisions, unfinished = tuple(self._decisions.values()), tuple(self._unfinished)
-        return SNAPSHOT.encode(_DecisionState(decisions, unfinished, self.finished_below, self.evicted_count))
+        state = _DecisionState(decisions, unfinished, self.finished.stored, self.evicted_count)
+        return SNAPSHOT.encode(state, version=None if self.finished.exceptions else _WITHOUT_EXCEPTIONS)
 
     def restore(self, snapshot: bytes) -> None:
         state = SNAPSHOT.decode(snapshot)
-        self.replace(state.decisions, state.unfinished, state.finished_below, state.forgotten)
+        self.replace(state.decisions, state.unfinished, Watermark.of(state.finished), state.forgotten)
 
 
 def resolve(attempt: Attempt, *, epoch: int, log: DecisionLog, was_abandoned: bool) -> Resolution:

@@ -13,8 +13,8 @@ A participant keeps one record per order, which describes the highest attempt th
   order.
 - Commit(a) commits exactly `a`.
 
-Each Prepare carries a position in the queue's log below which all orders are fully acknowledged (`finished_below`).
-The participant refuses to prepare those orders, and may garbage-collect their records.
+Each Prepare carries a watermark of the orders that are fully acknowledged (`finished`). The participant refuses to
+prepare those orders, and may garbage-collect their records.
 
 Each change to a record adds one event to the order's history (utils.clocks.history); a duplicate message adds none.
 
@@ -37,6 +37,7 @@ from utils.clocks.history import (
 )
 from utils.domain.order import Reason
 from utils.two_phase_commit.messages import Acknowledgement, Attempt, Decision, Vote, VoteKind
+from utils.two_phase_commit.watermark import Watermark
 
 Work = TypeVar("Work")
 Work_contra = TypeVar("Work_contra", contravariant=True)
@@ -98,8 +99,8 @@ class Record(msgspec.Struct, Generic[Work], frozen=True):
 
 class Records(Protocol[Work]):
     @property
-    def finished_below(self) -> int:
-        """All orders below this position of the queue's log are fully acknowledged."""
+    def finished(self) -> Watermark:
+        """The orders that are fully acknowledged."""
 
     def get(self, order_id: str) -> Record[Work] | None: ...
 
@@ -123,7 +124,7 @@ class ParticipantCore(Generic[Work]):
 
     def decide(self, decision: Decision) -> Acknowledgement:
         before = self._records.get(decision.attempt.order_id)
-        if before is None and 0 < decision.position < self._records.finished_below:
+        if before is None and decision.position and self._records.finished.covers(decision.position):
             return Acknowledgement(decision.attempt, done=True, finished=True)
         acknowledgement, record = self._commit(before, decision) if decision.commit else self._abort(before, decision)
         return msgspec.structs.replace(acknowledgement, history=self._store(before, record, decision.clock))
@@ -131,7 +132,7 @@ class ParticipantCore(Generic[Work]):
     def _vote(
         self, record: Record[Work] | None, attempt: Attempt, position: int, work: Work
     ) -> tuple[Vote, Record[Work] | None]:
-        if position < self._records.finished_below:
+        if self._records.finished.covers(position):
             return Vote(attempt, VoteKind.REFUSED), record
         if record is not None:
             refusal = Vote(attempt, VoteKind.REFUSED, other_attempt=record.attempt)
@@ -199,9 +200,9 @@ class ParticipantCore(Generic[Work]):
 class MemoryRecords(Generic[Work]):
     """In-memory records for a replicated state machine. Records of fully acknowledged orders are evicted."""
 
-    def __init__(self, by_order_id: dict[str, Record[Work]], finished_below: int) -> None:
+    def __init__(self, by_order_id: dict[str, Record[Work]], finished: Watermark) -> None:
         self.by_order_id = by_order_id
-        self.finished_below = finished_below
+        self.finished = finished
 
     @property
     def in_doubt(self) -> tuple[Attempt, ...]:
@@ -214,14 +215,15 @@ class MemoryRecords(Generic[Work]):
     def put(self, record: Record[Work]) -> None:
         self.by_order_id[record.attempt.order_id] = record
 
-    def finish_below(self, position: int) -> None:
-        """Evicts the records of orders below `position` in the queue's log. Those orders are fully acknowledged.
+    def finish(self, finished: Watermark) -> None:
+        """Evicts the records of these orders, which are fully acknowledged.
 
         None of those records should still be prepared. If one is, it is kept, so that the participant asks the
         coordinator for the decision.
         """
-        if position > self.finished_below:
-            self.finished_below = position
+        merged = self.finished.merge(finished)
+        if merged != self.finished:
+            self.finished = merged
             for record in list(self.by_order_id.values()):
-                if 0 < record.position < position and record.phase is not Phase.PREPARED:
+                if record.position and merged.covers(record.position) and record.phase is not Phase.PREPARED:
                     del self.by_order_id[record.attempt.order_id]

@@ -11,6 +11,7 @@ from utils.raft.core.ready import HardState
 from utils.raft.core.replication import CoreLimits, Replication
 from utils.two_phase_commit.messages import Attempt, Decision, VoteKind
 from utils.two_phase_commit.participant import HoldResult, MemoryRecords, ParticipantCore, Record
+from utils.two_phase_commit.watermark import Watermark
 
 
 def tick(clock, process):
@@ -59,7 +60,9 @@ class Participant:
         self._run(lambda core: core.decide(Decision(Attempt("A", *attempt), False, 1)))
 
     def _run(self, handle):
-        records = MemoryRecords(msgspec.json.decode(self.disk.get("records", "{}"), type=dict[str, Record[int]]), 0)
+        records = MemoryRecords(
+            msgspec.json.decode(self.disk.get("records", "{}"), type=dict[str, Record[int]]), Watermark()
+        )
         response = handle(ParticipantCore(_Manager(self.resource), records, host="participant"))
         self.disk["records"] = msgspec.json.encode(records.by_order_id)
         return response

@@ -37,6 +37,7 @@ from utils.rpc.errors import Unavailable
 from utils.two_phase_commit.actions import OrderDecision
 from utils.two_phase_commit.decision_log import Command, DecisionLog, encode as encode_log
 from utils.two_phase_commit.messages import Acknowledgement, Compensated, Compensation, Decision, Transaction, Vote
+from utils.two_phase_commit.watermark import Watermark
 
 # This gateway authorises every card payment and declines every bank transfer.
 GATEWAY = SimulatedGateway("sweep", 1.0, 0.0)
@@ -130,8 +131,7 @@ class Queue(Service):
         def hand_out() -> Claimed:
             records = self.machine.queue.first_pending(max_orders, excluding=held)
             orders = [ClaimedOrder(record.order, record.position) for record in records if record.order is not None]
-            first_pending = self.machine.queue.first_pending_position()
-            return Claimed(orders, first_pending if first_pending is not None else self._index + 1)
+            return Claimed(orders, self.machine.queue.completed(self._index + 1, held_order_ids))
 
         claimed: Claimed = await self.call("dequeue", hand_out)
         return claimed
@@ -196,14 +196,14 @@ class Database(Service):
         machine.restore(self.machine.snapshot())
         self.machine = machine
 
-    async def prepare(self, transactions: Sequence[Transaction], finished_below: int) -> Sequence[Vote]:
+    async def prepare(self, transactions: Sequence[Transaction], finished: Watermark) -> Sequence[Vote]:
         orders = []
         for one in transactions:
             quantities: Counter[str] = Counter()
             for item in one.items:
                 quantities[item.book_key] += item.quantity
             orders.append(OrderedCopies(one.attempt, one.position, dict(quantities)))
-        votes: Sequence[Vote] = await self.call("prepare", lambda: self._apply(Prepare(tuple(orders), finished_below)))
+        votes: Sequence[Vote] = await self.call("prepare", lambda: self._apply(Prepare(tuple(orders), finished.stored)))
         return votes
 
     async def decide(self, decisions: Sequence[Decision]) -> Sequence[Acknowledgement]:
@@ -236,9 +236,9 @@ class Payment(Service):
     def restart(self) -> None:
         """Does nothing, because all state is in the tables."""
 
-    async def prepare(self, transactions: Sequence[Transaction], finished_below: int) -> Sequence[Vote]:
+    async def prepare(self, transactions: Sequence[Transaction], finished: Watermark) -> Sequence[Vote]:
         def vote() -> list[Vote]:
-            self.core.records.finish_below(finished_below)
+            self.core.records.finish(finished)
             return [self.core.prepare(transaction) for transaction in transactions]
 
         votes: list[Vote] = await self.call("prepare", vote)

@@ -1,5 +1,6 @@
 """Model-checks the order protocol, the rules of bills and the states of orders by exploring every reachable state."""
 
+from tests.faults.model.watermark_world import WATERMARK_MUTANTS, WATERMARK_SCENARIOS, explore_watermark
 import argparse
 import sys
 import time
@@ -20,13 +21,13 @@ QUIET_S = 10
 
 def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.faults.model", description=__doc__)
-    known = [*SCENARIOS, *BILL_SCENARIOS, *ORDER_SCENARIOS, *PAYMENT_SCENARIOS]
+    known = [*SCENARIOS, *BILL_SCENARIOS, *ORDER_SCENARIOS, *PAYMENT_SCENARIOS, *WATERMARK_SCENARIOS]
     parser.add_argument("scenarios", nargs="*", help=f"{', '.join(known)}, or all (default: the short ones)")
     parser.add_argument("--list", action="store_true", help="list the rules that can be disabled")
     parser.add_argument("--without", type=Rule, metavar="RULE", help="print what breaks without this rule")
     parser.add_argument("--save", type=Path, metavar="FILE", help="with --without, save the trace as an HTML file")
     parser.add_argument(
-        "--mutant", choices=[*BILL_MUTANTS, *ORDER_MUTANTS, *PAYMENT_MUTANTS], help="print what this mutant breaks"
+        "--mutant", choices=[*BILL_MUTANTS, *ORDER_MUTANTS, *PAYMENT_MUTANTS, *WATERMARK_MUTANTS], help="print what this mutant breaks"
     )
     parser.add_argument("--model-only", action="store_true", help="do not run the real code beside the model")
     arguments = parser.parse_args()
@@ -44,7 +45,7 @@ def main() -> int:
     unknown = [name for name in names if name not in known]
     if unknown:
         parser.error(f"there is no scenario {unknown[0]}")
-    names = names or [*(it.name for it in (*SHORT, *SHORT_BILLS, *SHORT_ORDERS)), *PAYMENT_SCENARIOS]
+    names = names or [*(it.name for it in (*SHORT, *SHORT_BILLS, *SHORT_ORDERS)), *PAYMENT_SCENARIOS, "watermark"]
     return max(_explore(name, with_code=not arguments.model_only) for name in names)
 
 
@@ -52,6 +53,9 @@ def _print_mutant(name: str) -> int:
     if name in PAYMENT_MUTANTS:
         scenario = next(iter(PAYMENT_SCENARIOS))
         explored = explore_payment(scenario, PAYMENT_MUTANTS[name][0])
+    elif name in WATERMARK_MUTANTS:
+        scenario = "watermark"
+        explored = explore_watermark(scenario, name)
     elif name in ORDER_MUTANTS:
         scenario = ORDER_MUTANTS[name].scenario
         explored = explore_order(ORDER_SCENARIOS[scenario], ORDER_MUTANTS[name].rules).explored
@@ -90,6 +94,8 @@ def _explore(name: str, *, with_code: bool) -> int:
         explored = explore_order(ORDER_SCENARIOS[name]).explored
     elif name in PAYMENT_SCENARIOS:
         explored = explore_payment(name)
+    elif name in WATERMARK_SCENARIOS:
+        explored = explore_watermark(name)
     else:
         explored = explore(SCENARIOS[name], with_code=with_code, progress=progress)
     elapsed_s = time.monotonic() - started

@@ -22,6 +22,7 @@ from utils.raft.errors import OutcomeUnknownError
 from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import FailedPrecondition, NotFound, Unavailable
 from utils.two_phase_commit.messages import Attempt, Decision
+from utils.two_phase_commit.watermark import Watermark
 
 OLD, NEW = 0, 1
 NAMES = ("the old node", "the new node")
@@ -81,7 +82,7 @@ class Nodes:
         participant = ReplicatedPayments(self._consensus(cluster, node), self._machines[node], self._gateways[node])
         try:
             if isinstance(request, Attempt):
-                return (await participant.prepare([transaction(request)], 0))[0].kind
+                return (await participant.prepare([transaction(request)], Watermark()))[0].kind
             if isinstance(request, Decision):
                 (acknowledgement,) = await participant.decide([request])
                 return acknowledgement.confirmation_code if acknowledgement.done else REFUSED

@@ -1,5 +1,6 @@
 """Mutants of two-phase commit. Each docstring describes the resulting failure. See simulation/mutation.py."""
 
+from utils.two_phase_commit.watermark import Watermark
 from collections.abc import Sequence
 from typing import Any
 
@@ -160,7 +161,7 @@ def presumes_abort_of_its_own_epoch(patch: pytest.MonkeyPatch) -> None:
 @mutant(killer=f"{_LOG}decisions_below_the_watermark_are_evicted_and_cannot_be_recorded_again")
 def evicts_unacknowledged_decisions(patch: pytest.MonkeyPatch) -> None:
     """Mutant: a decision is garbage-collected before every participant has applied it."""
-    patch.setattr(DecisionLog, "all_finished_below", lambda self, ended_below: ended_below)
+    patch.setattr(DecisionLog, "finished_among", lambda self, ended: Watermark.of(ended))
 
 
 # Mutants of the participants

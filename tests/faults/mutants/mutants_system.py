@@ -1,5 +1,6 @@
 """Mutants that the simulator of the whole system must find. See tests/faults/simulation/mutation.py."""
 
+from utils.two_phase_commit.watermark import Watermark
 import asyncio
 from collections.abc import Collection
 from dataclasses import replace
@@ -111,10 +112,10 @@ def keeps_the_claims_of_a_lost_response(patch: pytest.MonkeyPatch) -> None:
 def takes_the_watermark_from_the_head(patch: pytest.MonkeyPatch) -> None:
     """Mutant: a small order that a larger one has overtaken counts as completed, and can never be prepared."""
 
-    def head_position(self: QueueCore) -> int | None:
-        return next((record.position for record in self.first_pending(1)), None)
+    def below_the_head(self: QueueCore, next_position: int, _claimed: object) -> Watermark:
+        return Watermark(next((record.position for record in self.first_pending(1)), next_position))
 
-    patch.setattr(QueueCore, "first_pending_position", head_position)
+    patch.setattr(QueueCore, "completed", below_the_head)
 
 
 @mutant(killer=f"{_CELL}[raft/node/payment.leader/silent]")

@@ -293,7 +293,6 @@ class Customers:
         # The stored order keeps this time, which shows whose request it came from.
         accepted_at_ms = int(time.time() * 1_000)
         order.request.order.accepted_at_ms = accepted_at_ms
-        sent_at_s = round(self._system.now_s, 3)
         if order.fails_verification:
             call = self._queue.RecordRejection(_rejection(order), timeout=order.deadline_s)
         else:
@@ -307,7 +306,7 @@ class Customers:
             else:
                 order.refusals[accepted_at_ms] = error.message
                 what = FINDS_QUEUE_FULL if "the queue is full" in error.message else "HAS ORDERED NOTHING"
-                self._note(what, order, why=error.message, sent_at_s=sent_at_s)
+                self._note(what, order, why=error.message)
             return None
         except ServiceError as error:
             raise _unexpected(error) from error

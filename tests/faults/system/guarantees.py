@@ -13,10 +13,9 @@ from bookstore.shop.rules.convert import order_record_to_proto
 from tests.faults.system.customers import FINDS_QUEUE_FULL, FRAUD, STOCK, Order
 from tests.faults.system.shop import SimulatedShop
 from tests.faults.system.thresholds import CAPACITIES
-from tests.faults.system.world.events import Event
 from tests.faults.system.world.postgres import POSTGRES
 from tests.faults.system.world.releases import CURRENT, is_from_earlier_release
-from tests.faults.system.world.system import PAYMENT, QUEUE
+from tests.faults.system.world.system import PAYMENT
 from utils.db_client.keys import stock_key
 from utils.domain.order import BRAND_TEST_DECLINED
 from utils.pb.order_queue_pb2 import OrderRecord
@@ -83,25 +82,7 @@ async def _check_refusals(shop: SimulatedShop) -> None:
         assert refusal is None, f"guarantee 4: {order.order_id} is from a request that ordered nothing: {refusal}"
     if CAPACITIES.keys().isdisjoint(shop.setup.environment):
         for event in shop.events.all:
-            is_wrong = event.text == FINDS_QUEUE_FULL and not _waits_for_recovered_orders(shop, event)
-            assert not is_wrong, f"guarantee 4: a queue with ample room refused an order: {event}"
-
-
-def _waits_for_recovered_orders(shop: SimulatedShop, refusal: Event) -> bool:
-    """A recovered queue skips many positions, so it rightly refuses new orders until it has handed out the old ones."""
-    if "since the oldest waiting order" not in refusal.fields["why"]:
-        return False
-    recoveries_s = [
-        event.at_s
-        for event in shop.events.all
-        if event.text == "the owner has accepted a loss" and QUEUE in event.fields["stores"]
-    ]
-    return any(
-        order.placed_at_s <= recovery_s <= refusal.at_s
-        and (order.completed_at_s or shop.now_s) >= refusal.fields["sent_at_s"]
-        for recovery_s in recoveries_s
-        for order in shop.customers.orders
-    )
+            assert event.text != FINDS_QUEUE_FULL, f"guarantee 4: a queue with ample room refused an order: {event}"
 
 
 def _check_reasons(shop: SimulatedShop, order: Order) -> None:

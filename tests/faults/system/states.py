@@ -24,6 +24,7 @@ LOGGED: Final = {
 _OBSERVED: Final = {
     "an order meets a bug": BUG_EVENT,
     "decisions are garbage-collected": "COLLECTS DECISIONS",
+    "the watermark passes an unfinished order": "PASSES UNFINISHED ORDERS",
     "the queue writes a paged snapshot": "WRITES A PAGED SNAPSHOT",
     "the queue restores a paged snapshot": "READS A PAGED SNAPSHOT",
     "payment evicts payments": "FINDS A PAYMENT EVICTED",

@@ -3,6 +3,12 @@
 The simulator fails any run in which a process exits.
 """
 
+from tests.faults.system.world.system import DATABASE
+from utils.pb.witness_pb2_grpc import WitnessServiceStub
+from utils.pb.witness_pb2 import GetMarksRequest
+from tests.faults.system.customers import STOCK
+from order_executor.steps import FINISHED_DELAY_S
+from order_executor.retry_policy import POLL_WAIT_S
 import asyncio
 from collections.abc import Callable
 from typing import Any
@@ -129,6 +135,45 @@ def test_hundreds_of_failing_orders_hold_nothing_and_do_not_slow_a_healthy_one(m
                 assert (await shop.customers.look_up(order, wait_ms=10_000)).confirmation_code
 
     simulate(scenario)
+
+
+@pytest.mark.parametrize(
+    ("name", "payment_nodes", "bully"),
+    [
+        ("database/commit", 3, False),
+        pytest.param("database/hold", 3, True, marks=pytest.mark.slow),
+        pytest.param("payment/commit", 1, True, marks=pytest.mark.slow),
+        pytest.param("executor/read", 1, False, marks=pytest.mark.slow),
+    ],
+)
+def test_a_stuck_order_with_the_last_copies_keeps_neither_orders_waiting_nor_their_records(
+    name: str, payment_nodes: int, bully: bool
+) -> None:
+    async def scenario(shop: SimulatedShop) -> None:
+        stuck = shop.customers.new_order({"last": STOCK["last"]})
+        with planted(shop, BUGS[name], stuck):
+            shop.customers.add_visitor_with(stuck)
+            await shop.events.next(BUG_EVENT, within_s=5)
+            if BUGS[name].is_after_commit:
+                async with shop.within(2, "the next buyer hears that the book is sold out"):
+                    assert not (await shop.customers.buy({"last": 1})).is_approved
+            for _ in range(4):
+                await asyncio.gather(*(shop.customers.buy() for _ in range(4)))
+                await asyncio.sleep(FINISHED_DELAY_S + POLL_WAIT_S)
+            await shop.customers.buy()
+            for cluster in (DATABASE, EXECUTORS):
+                async with shop.stub(WitnessServiceStub, cluster) as store:
+                    kept = (await store.GetMarks(GetMarksRequest(), timeout=5)).orders
+                assert len(kept) <= 2, f"{cluster} keeps more than the stuck order and the latest one"
+            assert stuck.outcome is None
+            with faults.together(map(faults.dead, map(shop.leader, shop.clusters))):
+                await asyncio.sleep(1)
+        await check_guarantees(shop)
+        assert stuck.is_approved
+
+    constants = {"order_executor.leader_epoch.STUCK_POSITIONS": 4, "order_executor.leader_epoch.PUBLISH_POSITIONS": 1}
+    setup = Setup(payment_nodes=payment_nodes, bully=bully, constants=constants, environment={"SNAPSHOT_ENTRIES": "10"})
+    simulate(scenario, setup)
 
 
 def test_the_owner_cancels_orders_while_payment_is_down_also_one_that_no_executor_has_taken() -> None:

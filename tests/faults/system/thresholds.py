@@ -28,6 +28,7 @@ CONSTANTS: Final = {
     "db_node.decision_servicer.PAGE": (2, 5),
     "order_executor.leader_epoch.HELD_FACTOR": (1, 2),
     "order_executor.leader_epoch.PUBLISH_POSITIONS": (1, 4, 12),
+    "order_executor.leader_epoch.STUCK_POSITIONS": (0, 3, 10),
     "order_executor.steps._COMMANDS_PER_ENTRY": (1, 3),
     "order_queue.completed.record_pages.CACHED_PAGES_MAX": (1, 2),
     "order_queue.completed.record_pages.PAGE_BYTES": (1, 2_000),

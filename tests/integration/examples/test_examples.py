@@ -22,6 +22,7 @@ from utils.rpc.cluster import ClusterChannel
 from utils.two_phase_commit.io.journal import Journal
 from utils.two_phase_commit.io.participant_service import ParticipantClient
 from utils.two_phase_commit.messages import VoteKind
+from utils.two_phase_commit.watermark import Watermark
 
 ROOT = Path(__file__).parents[3]
 Start = Callable[..., Awaitable[Process]]
@@ -83,7 +84,7 @@ async def test_the_loyalty_participant_keeps_its_vote_when_it_is_killed(
     process = await start("loyalty", "loyalty", port, **settings)
     async with aclosing(ClusterChannel([f"127.0.0.1:{port}"])) as channel:
         participant = ParticipantClient(channel, timeout_s=60)
-        votes = await participant.prepare([transaction(bought, amount_cents=2_500), transaction(rejected)], 0)
+        votes = await participant.prepare([transaction(bought, amount_cents=2_500), transaction(rejected)], Watermark())
         assert [vote.kind for vote in votes] == [VoteKind.COMMIT] * 2
         process.kill()
         await process.wait()

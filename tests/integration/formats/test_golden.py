@@ -160,7 +160,7 @@ def test_payments_journals_of_every_version_are_read(path: Path, tmp_path: Path)
     captured = [payment for _, payment in expected if payment is not None and payment.was_captured]
     assert core.payments.captures("", 10) == captured
     assert core.records.in_doubt() == [record.attempt for record, _ in expected if record.work is not None]
-    assert core.records.finished_below == samples.FINISHED_BELOW
+    assert core.records.finished.below == samples.FINISHED_BELOW
     core.journal.close()
 
 

@@ -7,6 +7,7 @@
 | invoice edition | The queue gives a new order the active level's edition. |
 | queue snapshot | It has the log's version. A new layout must test `active_level`. |
 | payment | A single process delays its migration. In a cluster, `_adopt_level` must propose a command that migrates. |
+| decision log, database | Only a watermark with exceptions needs level 18, and only then does the queue report one. |
 | Raft snapshot | It ignores the level: only a newly bootstrapped cluster writes version 2. |
 
 The other formats are the same at every level. With the first change to one, make its writer call `require_active`, and
@@ -65,6 +66,8 @@ def test_the_newest_level_has_the_version_of_every_format() -> None:
 
 def test_a_later_level_raises_only_formats_whose_writers_wait_for_it() -> None:
     waiting = {Stored.SETTINGS, Stored.INVOICE_EDITION}
+    waiting |= {Stored.DECISION_LOG, Stored.DATABASE_COMMANDS, Stored.DATABASE_SNAPSHOT}
+    waiting |= {Stored.PAYMENT_COMMANDS, Stored.PAYMENT_SNAPSHOT}
     raised = {stored for level, versions in LEVELS.items() if level > 16 for stored in versions}
     assert raised <= waiting, "make the writer wait for its level (docs/reference/formats.md), and then list it here"
 

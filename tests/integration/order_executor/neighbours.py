@@ -28,6 +28,7 @@ from utils.two_phase_commit.convert import (
     vote_to_proto,
 )
 from utils.two_phase_commit.messages import Decision, ResolutionKind
+from utils.two_phase_commit.watermark import Watermark
 
 
 class ParticipantServicer(ParticipantServiceServicer):
@@ -38,7 +39,7 @@ class ParticipantServicer(ParticipantServiceServicer):
         self, request: two_phase_commit_pb2.PrepareRequest, context: Any
     ) -> two_phase_commit_pb2.PrepareResponse:
         transactions = [transaction_from_proto(message) for message in request.transactions]
-        votes = await self._double.prepare(transactions, request.finished_below)
+        votes = await self._double.prepare(transactions, Watermark(request.finished_below))
         return two_phase_commit_pb2.PrepareResponse(votes=[vote_to_proto(vote) for vote in votes])
 
     async def Decide(

@@ -16,6 +16,7 @@ from utils.rpc.cluster import ClusterChannel
 from utils.rpc.errors import Internal, ServiceError
 from utils.two_phase_commit.io.participant_service import ParticipantClient
 from utils.two_phase_commit.messages import Acknowledgement, Attempt, Decision, Transaction, Vote, VoteKind
+from utils.two_phase_commit.watermark import Watermark
 
 
 def transactions() -> list[Transaction]:
@@ -31,7 +32,7 @@ async def test_votes_and_acknowledgements_arrive_unchanged() -> None:
     async with neighbours(world) as served:
         channel = ClusterChannel([f"127.0.0.1:{served.ports['payment']}"])
         client = ParticipantClient(channel, timeout_s=10)
-        votes = await client.prepare(transactions(), 0)
+        votes = await client.prepare(transactions(), Watermark())
         assert [vote.kind for vote in votes] == [VoteKind.COMMIT, VoteKind.ABORT]
         assert [reason.code for reason in votes[1].reasons] == ["payment_declined"]
         decided = await client.decide([Decision(Attempt(order_id(1), 1, 1), True), Decision(votes[1].attempt, True)])
@@ -47,8 +48,8 @@ async def test_responses_in_the_wrong_order_are_refused(wrong: str, monkeypatch:
     def spoil(answers: list[Vote] | list[Acknowledgement]) -> list[Vote] | list[Acknowledgement]:
         return {"turned": answers[::-1], "short": answers[:1], "doubled": [answers[0], answers[0]]}[wrong]
 
-    async def spoiled_prepare(asked: Sequence[Transaction], finished_below: int) -> list[Vote] | list[Acknowledgement]:
-        return spoil(await prepare(asked, finished_below))
+    async def spoiled_prepare(asked: Sequence[Transaction], finished: Watermark) -> list[Vote] | list[Acknowledgement]:
+        return spoil(await prepare(asked, finished))
 
     async def spoiled_decide(asked: Sequence[Decision]) -> list[Vote] | list[Acknowledgement]:
         return spoil(await decide(asked))
@@ -59,7 +60,7 @@ async def test_responses_in_the_wrong_order_are_refused(wrong: str, monkeypatch:
         channel = ClusterChannel([f"127.0.0.1:{served.ports['database']}"])
         client = ParticipantClient(channel, timeout_s=10)
         with pytest.raises(Internal):
-            await client.prepare(transactions(), 0)
+            await client.prepare(transactions(), Watermark())
         with pytest.raises(Internal):
             await client.decide([Decision(one.attempt, commit=True) for one in transactions()])
         await channel.close()
@@ -77,15 +78,15 @@ async def test_a_call_to_a_frozen_payment_process_waits_for_the_full_timeout(tmp
     try:
         first, second = transactions()
         # The first call also waits for the process to start.
-        assert [vote.kind for vote in await patient.prepare([first], 0)] == [VoteKind.COMMIT]
+        assert [vote.kind for vote in await patient.prepare([first], Watermark())] == [VoteKind.COMMIT]
         payment.send_signal(signal.SIGSTOP)
         # The call must keep waiting until its timeout, even after the client detects the frozen process and fails to
         # reconnect.
         asked_at = asyncio.get_running_loop().time()
         with pytest.raises(ServiceError):
-            await client.prepare([second], 0)
+            await client.prepare([second], Watermark())
         assert asyncio.get_running_loop().time() - asked_at >= 3.0
-        waiting = asyncio.create_task(patient.prepare([second], 0))
+        waiting = asyncio.create_task(patient.prepare([second], Watermark()))
         await asyncio.sleep(0)
         payment.send_signal(signal.SIGCONT)
         assert [vote.kind for vote in await waiting] == [VoteKind.COMMIT]

@@ -79,11 +79,11 @@ async def test_all_nodes_garbage_collect_decisions_below_the_watermark(cluster: 
     await leader.election.record([RecordFinished(commit(number).order_id) for number in (1, 3)], epoch=epoch)
     await leader.election.record([PublishFinished(4)], epoch=epoch)
     # `finished_below` stops at order 2, because not every participant has acknowledged that order's decision.
-    assert leader.election.decisions.finished_below == 2
+    assert leader.election.decisions.finished.below == 2
     await cluster.crash(leader)
     following = await cluster.ready()
     later = epoch_of(following.election)
-    assert following.election.decisions.finished_below == 2
+    assert following.election.decisions.finished.below == 2
     assert following.election.decisions.decision(commit(1).order_id) is None
     assert following.election.decisions.unfinished() == [commit(2, epoch)]
     assert following.election.decisions.finished_count == 2

@@ -31,6 +31,7 @@ from utils.rpc.cluster import ClusterChannel
 from utils.rpc.errors import FailedPrecondition, ServiceError, Unavailable
 from utils.two_phase_commit.io.participant_service import ParticipantClient
 from utils.two_phase_commit.messages import ResolutionKind, VoteKind
+from utils.two_phase_commit.watermark import Watermark
 from utils.wire.convert import instrument_to_proto
 
 CENTS = 700
@@ -66,7 +67,7 @@ class Cluster:
         return await eventually_async(find, "payment has a leader")
 
     async def prepare(self, order: int) -> None:
-        (vote,) = await self.participant.prepare([transaction(attempt(order=order), amount_cents=CENTS)], 0)
+        (vote,) = await self.participant.prepare([transaction(attempt(order=order), amount_cents=CENTS)], Watermark())
         assert vote.kind is VoteKind.COMMIT
 
     async def commit(self, order: int) -> str:

@@ -68,6 +68,7 @@ from utils.two_phase_commit.actions import OrderDecision
 from utils.two_phase_commit.fenced_log import Epoch
 from utils.two_phase_commit.messages import Attempt, Decision
 from utils.two_phase_commit.participant import Phase, Record
+from utils.two_phase_commit.watermark import Watermark
 
 _FIRST, _SECOND, _THIRD = (digit * 32 for digit in "abc")
 _CLOCK = VectorClock({"orchestrator": 1, "transaction_verification": 3, "fraud_detection": 2, "suggestions": 1})
@@ -368,6 +369,7 @@ DECISION_COMMANDS: Final[dict[str, decisions.Command]] = {
     "RecordFinished": decisions.RecordFinished(_FIRST),
     "PublishFinished": decisions.PublishFinished(2),
     "RecordDecision of three participants": decisions.RecordDecision(_OF_THREE),
+    "PublishFinished with exceptions": decisions.PublishFinished(Watermark(9, (7,))),
 }
 
 _EPOCH = Epoch(4, "order_executor_1", "a1")
@@ -381,7 +383,7 @@ DATABASE_COMMANDS: Final[dict[str, database.Command]] = {
             database.OrderedCopies(_ATTEMPTS[1], 2, {"Book B": 3}),
             database.OrderedCopies(_ATTEMPTS[2], 3, {"Book B": 1}, _DECIDED_CLOCK),
         ),
-        finished_below=1,
+        finished=1,
     ),
     "Decide": database.Decide((Decision(_ATTEMPTS[0], commit=True, position=1, clock=_DECIDED_CLOCK),)),
     "RaiseEpoch": database.RaiseEpoch(0, "order_executor_1", "a1"),
@@ -400,6 +402,10 @@ DATABASE_COMMANDS: Final[dict[str, database.Command]] = {
         (LoggedOperation("stock:Book B", add=-3),),
         RequestId("client-1", 4),
         MovementCause(MovementKind.COUNT, 1_800_000_000_000, "Ada"),
+    ),
+    "Prepare with exceptions": database.Prepare((), Watermark(9, (3,))),
+    "RecordDecisions with exceptions": database.RecordDecisions(
+        _EPOCH, (decisions.PublishFinished(Watermark(9, (7,))),)
     ),
 }
 
@@ -439,15 +445,15 @@ PAYMENT_COMMANDS: Final = {
                 payment.ChargedOrder(_ATTEMPTS[1], 3, _ACCOUNT),
                 payment.ChargedOrder(_ATTEMPTS[2], 4, _CHARGE),
             ),
-            finished_below=1,
+            finished=1,
         ),
         payment.Decide((Decision(_ATTEMPTS[0], commit=True, position=2, clock=_DECIDED_CLOCK),)),
         payment.RefundPayment(_FIRST, 4_998, _DECIDED_CLOCK),
-        payment.RestorePayments(Commits((Commit(_FOURTH, 5, _CHARGE, "PAY-4", "REF-4"),), finished_below=3)),
+        payment.RestorePayments(Commits((Commit(_FOURTH, 5, _CHARGE, "PAY-4", "REF-4"),), finished=3)),
         payment.FinishRebuild(),
         payment.LimitPayments(50_000),
     )
-}
+} | {"Prepare with exceptions": payment.Command(_GATEWAY, payment.PreparePayment((), Watermark(5, (4,))))}
 
 RAFT_CONFIGURATION: Final = Configuration({"node_1": "node_1:50054", "node_2": "node_2:50054"}, {"node_3": "n:1"})
 RAFT_SNAPSHOT: Final = RaftSnapshot(2, 1, RAFT_CONFIGURATION.encoded(), b"the state of a machine")

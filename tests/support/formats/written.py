@@ -39,6 +39,7 @@ from utils.two_phase_commit.decision_log import (
     SNAPSHOT as DECISION_SNAPSHOT,
     DecisionLog,
 )
+from utils.two_phase_commit.watermark import Watermark
 
 GOLDEN: Final = Path(__file__).with_name("golden")
 CLUSTER_ID, NODE_ID = "order_queue", "node_1"
@@ -91,7 +92,7 @@ def payment_journal(directory: Path) -> str:
     """Returns an SQL dump of a payment journal that holds the samples."""
     path = directory / "payment.sqlite"
     core = PaymentCore(SimulatedGateway("", None, 0), path)
-    core.records.finish_below(samples.FINISHED_BELOW)
+    core.records.finish(Watermark(samples.FINISHED_BELOW))
     for record, payment in samples.PAYMENTS:
         core.records.put(record)
         if payment is not None:

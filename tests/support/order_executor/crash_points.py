@@ -18,6 +18,7 @@ from utils.two_phase_commit.actions import OrderDecision
 from utils.two_phase_commit.decision_log import Command
 from utils.two_phase_commit.io.participant_service import Participant
 from utils.two_phase_commit.messages import Acknowledgement, Compensated, Compensation, Decision, Transaction, Vote
+from utils.two_phase_commit.watermark import Watermark
 
 
 class CrashPoint(enum.StrEnum):
@@ -98,11 +99,11 @@ class _CrashingParticipant:
         self._name = name
         self._trap = trap
 
-    async def prepare(self, transactions: Sequence[Transaction], finished_below: int) -> Sequence[Vote]:
+    async def prepare(self, transactions: Sequence[Transaction], finished: Watermark) -> Sequence[Vote]:
         await self._trap.spring(CrashPoint.BEFORE_PREPARE)
         if self._trap.is_at(CrashPoint.ONE_PREPARED):
-            await self._first_only(lambda: self._inner.prepare(transactions, finished_below))
-        return await self._inner.prepare(transactions, finished_below)
+            await self._first_only(lambda: self._inner.prepare(transactions, finished))
+        return await self._inner.prepare(transactions, finished)
 
     async def decide(self, decisions: Sequence[Decision]) -> Sequence[Acknowledgement]:
         if self._trap.is_at(CrashPoint.ONE_TOLD):

@@ -23,6 +23,7 @@ from utils.two_phase_commit.messages import (
     VoteKind,
 )
 from utils.two_phase_commit.participant import HoldResult, MemoryRecords, ParticipantCore, Phase
+from utils.two_phase_commit.watermark import Watermark
 
 PRICE_CENTS = 1_000
 
@@ -120,7 +121,7 @@ class ParticipantDouble:
 
     def __init__(self, resource_manager: Inventory | Ledger) -> None:
         self.resource_manager = resource_manager
-        self.memory = MemoryRecords[Transaction]({}, 0)
+        self.memory = MemoryRecords[Transaction]({}, Watermark())
         self.core = ParticipantCore(resource_manager, self.memory, host=type(resource_manager).__name__)
         self.is_down = False
         self.calls = 0
@@ -134,9 +135,9 @@ class ParticipantDouble:
         self.on_compensated: Callable[[str], Awaitable[None]] | None = None
         self.poison: frozenset[str] = frozenset()
 
-    async def prepare(self, transactions: Sequence[Transaction], finished_below: int) -> list[Vote]:
+    async def prepare(self, transactions: Sequence[Transaction], finished: Watermark) -> list[Vote]:
         await self._arrive("prepare", transactions)
-        self.memory.finish_below(finished_below)
+        self.memory.finish(finished)
         if self.poison & {transaction.attempt.order_id for transaction in transactions}:
             raise InvalidArgument("one of these cannot be understood")
         votes = [

@@ -27,6 +27,7 @@ from utils.db_client.client import Operation
 from utils.domain.order import BillTerms
 from utils.rpc.errors import Unavailable
 from utils.settings.schema import ShopSettings
+from utils.two_phase_commit.watermark import Watermark
 
 
 @pytest.fixture
@@ -37,7 +38,7 @@ def path(office: LocalOffice) -> str:
 
 def restock(office: LocalOffice, number: str) -> None:
     """Does the database's half of a restock, which the local queue leaves out."""
-    office.database.machine.records.finish_below(10**6)
+    office.database.machine.records.finish(Watermark(10**6))
     record = office.queue.record(number)
     office.database.apply(Restock(record.order_id, record.position, {"Kelp": 1}))
 

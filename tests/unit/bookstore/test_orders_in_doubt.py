@@ -12,6 +12,7 @@ from utils.two_phase_commit.io.in_doubt import Age, Ages
 from utils.two_phase_commit.io.journal import Journal, JournalledParticipant
 from utils.two_phase_commit.io.process import ParticipantConfig, start_participant
 from utils.two_phase_commit.participant import Record
+from utils.two_phase_commit.watermark import Watermark
 
 
 @contextlib.asynccontextmanager
@@ -29,7 +30,9 @@ async def loyalty(folder: Path) -> AsyncIterator[tuple[JournalledParticipant[Ear
 
 async def test_an_added_participant_lists_its_undecided_votes_after_a_restart(tmp_path: Path) -> None:
     async with loyalty(tmp_path) as (participant, _):
-        await participant.prepare([transaction(attempt(order=1)), transaction(attempt(3, epoch=2, order=2))], 0)
+        await participant.prepare(
+            [transaction(attempt(order=1)), transaction(attempt(3, epoch=2, order=2))], Watermark()
+        )
         await participant.decide([commit(attempt(order=1))])
     async with loyalty(tmp_path) as (_, address):
         report = await orders_in_doubt({"loyalty": [address]})

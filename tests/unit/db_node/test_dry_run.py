@@ -1,5 +1,7 @@
 """A command that meets a bug, or that would store what cannot be read back, stays out of the database's log."""
 
+from utils.two_phase_commit.messages import Vote, VoteKind
+from utils.two_phase_commit.watermark import Watermark
 import msgspec
 import pytest
 
@@ -8,7 +10,7 @@ from db_node.keyspace import Keyspace
 from db_node.values import StoredValue
 from tests.support.db_node.primary import Primary
 from tests.support.db_node.words import Database
-from tests.support.two_phase_commit.builders import attempt, commit
+from tests.support.two_phase_commit.builders import attempt, commit, transaction
 from utils.observe import bugs
 from utils.rpc.errors import Internal
 
@@ -46,3 +48,20 @@ def test_every_part_of_a_snapshot_is_read_back(monkeypatch: pytest.MonkeyPatch) 
     database.keyspace.stored["last"] = StoredValue(0.5, 1)
     with pytest.raises(msgspec.ValidationError):
         database.check_snapshot(database.snapshot())
+
+
+async def test_the_copies_of_a_commit_that_meets_a_bug_count_as_sold(monkeypatch: pytest.MonkeyPatch) -> None:
+    primary = Primary()
+
+    async def vote_for(copies: int, order: int) -> Vote:
+        (vote,) = await primary.participant.prepare([transaction(attempt(order=order), ("Book B", copies))], Watermark())
+        return vote
+
+    for order in (1, 2):
+        assert (await vote_for(1, order)).kind is VoteKind.COMMIT
+    monkeypatch.setattr(Keyspace, "commit", lambda *_: None)
+    with pytest.raises(Internal):
+        await primary.participant.decide([commit(attempt(order=1))])
+    assert (await vote_for(1, order=3)).kind is VoteKind.BUSY, "the undecided order may release its copy"
+    (reason,) = (await vote_for(2, order=4)).reasons
+    assert reason.message == "Only 1 of 2 copies of “Book B” are left."

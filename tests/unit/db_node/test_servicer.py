@@ -30,6 +30,7 @@ from utils.rpc.errors import (
 from utils.two_phase_commit import convert
 from utils.two_phase_commit.io.participant_service import ORDERS_MAX, ParticipantServicer
 from utils.two_phase_commit.messages import VoteKind
+from utils.two_phase_commit.watermark import Watermark
 
 
 @pytest.fixture
@@ -183,7 +184,7 @@ async def test_a_replica_names_the_primary(primary: Primary) -> None:
     for call in (
         primary.write("motd", "x"),
         primary.decrement("Book A", 1),
-        primary.participant.prepare([transaction(attempt())], 0),
+        primary.participant.prepare([transaction(attempt())], Watermark()),
         primary.participant.decide([commit(attempt())]),
     ):
         with pytest.raises(NotLeader) as raised:
@@ -205,13 +206,13 @@ async def test_no_vote_is_returned_before_the_cluster_has_committed_it(
 ) -> None:
     primary.consensus.failures = [failure]
     with pytest.raises(expected):
-        await primary.participant.prepare([transaction(attempt())], 0)
+        await primary.participant.prepare([transaction(attempt())], Watermark())
     assert primary.db.records.in_doubt == ()
 
 
 async def test_a_vote_waits_for_the_majority(primary: Primary) -> None:
     primary.consensus.majority.clear()
-    vote = asyncio.create_task(primary.participant.prepare([transaction(attempt())], 0))
+    vote = asyncio.create_task(primary.participant.prepare([transaction(attempt())], Watermark()))
     await asyncio.sleep(0)
     assert len(primary.consensus.commands) == 1
     assert not vote.done()
@@ -222,7 +223,7 @@ async def test_a_vote_waits_for_the_majority(primary: Primary) -> None:
 async def test_an_order_that_names_a_book_twice_needs_the_sum(primary: Primary) -> None:
     twice = transaction(attempt(order=1), ("Book B", 1), ("Book A", 1), ("Book B", 1))
     thrice = transaction(attempt(order=2), ("Book B", 2), ("Book B", 1))
-    votes = await primary.participant.prepare([twice, thrice], 0)
+    votes = await primary.participant.prepare([twice, thrice], Watermark())
     assert [vote.kind for vote in votes] == [VoteKind.COMMIT, VoteKind.ABORT]
     record = primary.db.records.get(attempt().order_id)
     assert record is not None
@@ -230,7 +231,7 @@ async def test_an_order_that_names_a_book_twice_needs_the_sum(primary: Primary) 
 
 
 async def test_the_log_keeps_nothing_of_the_payment(primary: Primary) -> None:
-    await primary.participant.prepare([transaction(attempt())], 0)
+    await primary.participant.prepare([transaction(attempt())], Watermark())
     (command,) = primary.consensus.commands
     assert b"1111" not in command
     assert b"visa" not in command
@@ -298,7 +299,7 @@ async def test_the_catalogue_is_seeded_by_the_primary_once() -> None:
 
 async def test_a_restock_is_replicated_and_returns_only_sold_copies() -> None:
     primary = Primary()
-    await primary.participant.prepare([transaction(attempt(), ("Book A", 2), ("Book A", 1))], 0)
+    await primary.participant.prepare([transaction(attempt(), ("Book A", 2), ("Book A", 1))], Watermark())
     participant = ParticipantServicer(primary.participant)
     request = convert.compensation_to_proto(compensation(("Book A", 2), ("Book A", 1)))
     with pytest.raises(FailedPrecondition) as raised:

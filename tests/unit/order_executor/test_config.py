@@ -12,6 +12,7 @@ from order_executor.rotation import rotate_after
 from tests.unit.order_executor.environment import ENVIRONMENT
 from utils.config import ConfigError, from_environment
 from utils.rpc.cluster import ClusterChannel
+from utils.two_phase_commit.watermark import Watermark
 
 
 def test_a_complete_environment_is_enough() -> None:
@@ -84,6 +85,6 @@ async def test_each_call_to_a_participant_has_five_seconds(tmp_path: Path, monke
     monkeypatch.setattr("order_executor.node.Links", mock.Mock())
     node = ExecutorNode(from_environment(ExecutorConfig, ENVIRONMENT | {"DATA_DIR": str(tmp_path)}))
     for participant in node.executor._new_epoch(1).participants.values():
-        await participant.prepare([], 0)
+        await participant.prepare([], Watermark())
         await participant.decide([])
     assert [each.kwargs["timeout_s"] for each in call.await_args_list] == [5, 5, 5, 5]

@@ -15,6 +15,7 @@ from tests.support.waiting import eventually_async
 from utils.rpc.errors import DeadlineExceeded
 from utils.runtime.retries import Backoff
 from utils.two_phase_commit.messages import Transaction
+from utils.two_phase_commit.watermark import Watermark
 
 
 async def test_only_the_leader_dequeues() -> None:
@@ -209,7 +210,7 @@ async def test_fully_acknowledged_orders_are_garbage_collected_everywhere(monkey
     async with setup.running():
         await setup.all_complete()
         # Participants receive the new watermark with the next Prepare.
-        await eventually_async(lambda: setup.decisions.finished_below > 90, "the watermark advances")
+        await eventually_async(lambda: setup.decisions.finished.below > 90, "the watermark advances")
         world.queue.put(queued_order(100, title="Book B"))
         await setup.all_complete()
     assert setup.decisions.finished_count == 101
@@ -229,8 +230,8 @@ async def test_a_deposed_leader_that_prepares_a_fully_acknowledged_order_raises_
     async def finished_by_others(method: str, messages: Sequence[Message]) -> None:
         """Simulates a new leader that completes the order and advances the watermark while our Prepare is in flight."""
         if method == "prepare":
-            world.database.memory.finish_below(5)
-            world.payment.memory.finish_below(5)
+            world.database.memory.finish(Watermark(5))
+            world.payment.memory.finish(Watermark(5))
             setup.node.become(term=2, ready=False)
             deposed.set()
 

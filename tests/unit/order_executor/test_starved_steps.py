@@ -11,11 +11,12 @@ from utils.rpc.channel import StubChannel
 from utils.rpc.errors import DeadlineExceeded
 from utils.runtime.delays import process_delay
 from utils.two_phase_commit.io.participant_service import ParticipantClient
+from utils.two_phase_commit.watermark import Watermark
 
 RESPONSE_S = OPERATION_TIMEOUT_S + 2
 STEPS = {
     "dequeue": lambda channel: OrderQueueClient(channel, "executor").dequeue(1, [], max_orders=1, wait_s=0),
-    "prepare": lambda channel: ParticipantClient(channel, timeout_s=OPERATION_TIMEOUT_S).prepare([], finished_below=0),
+    "prepare": lambda channel: ParticipantClient(channel, timeout_s=OPERATION_TIMEOUT_S).prepare([], Watermark()),
     "raise the epoch": lambda channel: FencedLogClient(channel).raise_epoch(0, "executor", "first"),
     "decide": lambda channel: ParticipantClient(channel, timeout_s=OPERATION_TIMEOUT_S).decide([]),
     "complete": lambda channel: OrderQueueClient(channel, "executor").complete([]),

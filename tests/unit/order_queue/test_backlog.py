@@ -1,5 +1,6 @@
 """Lists, sums and new orders while many orders are pending or unrecorded."""
 
+from order_queue.queue_commands import Resume
 import asyncio
 from typing import Any
 from unittest import mock
@@ -108,6 +109,36 @@ async def test_new_orders_are_refused_until_a_starving_order_is_handed_out(monke
     await queue.enqueue(5, quantity=2)
     assert await queue.poll() == [1]
     await queue.enqueue(6, quantity=2)
+
+
+async def test_a_stuck_order_neither_starves_between_two_claims_nor_hides_one_that_does(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr("order_queue.starvation._STARVING_POSITIONS_MIN", 0)
+    queue = Harness(Bounds(pending_max=3, unrecorded_max=100))
+
+    async def sell(numbers: range) -> None:
+        for number in numbers:
+            await queue.enqueue(number, quantity=2)
+            queue.execute(words.order_id(number))
+
+    await queue.enqueue(1)
+    assert await queue.poll() == [1]
+    await sell(range(2, 12))
+    queue.claims.release_all()
+    await sell(range(12, 14))
+    assert await queue.poll() == [1]
+    await queue.enqueue(14)
+    with pytest.raises(ResourceExhausted, match="oldest waiting order"):
+        await sell(range(15, 25))
+
+
+async def test_the_positions_that_a_recovery_skips_are_no_starvation() -> None:
+    queue = Harness()
+    await queue.enqueue(1)
+    queue.commit(Resume(100_000, "series", test_below=0))
+    await queue.enqueue(2)
+    assert await queue.poll() == [1, 2]
 
 
 async def test_the_latest_completed_orders_are_listed_until_the_shop_is_live() -> None:

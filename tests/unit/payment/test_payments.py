@@ -178,7 +178,7 @@ def test_an_older_journal_is_migrated_and_then_supports_refunds(version: int, tm
     old.execute(f"PRAGMA user_version = {version}")
     old.close()
     core = PaymentCore(ALWAYS, path)
-    assert core.records.finished_below == 9
+    assert core.records.finished.below == 9
     assert core.records.in_doubt() == [attempt(order=1)]
     for order, (record, payment) in entries.items():
         assert (core.records.get(order_id(order)), core.payments.get(order_id(order))) == (record, payment)

@@ -37,6 +37,7 @@ from utils.runtime.tasks import background
 from utils.two_phase_commit.actions import OrderDecision
 from utils.two_phase_commit.decision_log import Command, DecisionLog, PublishFinished, RecordDecision, RecordFinished
 from utils.two_phase_commit.messages import Attempt, Compensation, Decision, Transaction, VoteKind
+from utils.two_phase_commit.watermark import Watermark
 
 
 class World:
@@ -71,7 +72,7 @@ class World:
         self.queue.commit(replace(words.enqueue(number, bounds=Bounds(999, 999)), order=order, delivery=b"sealed"))
         attempt, position = Attempt(order.order_id, 3, 2), self.queue.machine.record(order.order_id).position
         self._transactions[number] = Transaction(attempt, position, order.items, order.amount_cents, order.instrument)
-        return (await self.payment.participant.prepare([self._transactions[number]], 0))[0].kind
+        return (await self.payment.participant.prepare([self._transactions[number]], Watermark()))[0].kind
 
     def decide(self, number: int, *, commit: bool = True) -> None:
         of = self._transactions[number]

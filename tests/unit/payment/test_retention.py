@@ -21,6 +21,7 @@ from utils.pb.upgrade_pb2 import GetActiveLevelResponse
 from utils.pb.witness_pb2 import GetMarksRequest
 from utils.rpc.errors import FailedPrecondition, Unavailable
 from utils.two_phase_commit.messages import Compensation, VoteKind
+from utils.two_phase_commit.watermark import Watermark
 
 
 class Leader:
@@ -98,7 +99,7 @@ async def test_a_large_old_journal_opens_whole_and_shrinks_gradually(leader: Lea
 def test_a_rebuild_keeps_the_latest_payments_and_takes_no_eviction_for_a_loss(leader: Leader) -> None:
     leader.limit(2)
     commits = [Commit(attempt(0, epoch=0, order=order), order, SIMULATED, "PAY") for order in range(1, 6)]
-    pages = [RestorePayments(Commits((one,), finished_below=6)) for one in commits]
+    pages = [RestorePayments(Commits((one,), finished=6)) for one in commits]
     assert sum(apply(leader.machine, page) for page in pages) == 5
     assert sum(apply(leader.machine, page) for page in pages) == 0
     assert leader.kept() == [4, 5]
@@ -127,7 +128,7 @@ async def test_the_limit_waits_for_its_format_level(leader: Leader, monkeypatch:
     monkeypatch.setattr(level_follower, "UpgradeRelayServiceStub", lambda _: SimpleNamespace(GetActiveLevel=ask))
     monkeypatch.setattr(level_follower, "POLL_S", 0)
     monkeypatch.setattr(level_follower, "_RETRY_S", 0)
-    await leader.participant.prepare([transaction(attempt())], 0)
+    await leader.participant.prepare([transaction(attempt())], Watermark())
     with pytest.raises(EOFError):
         await leader.participant.follow_level(Mock())
     assert limits == [0, 0, 0, PAYMENTS_MAX]

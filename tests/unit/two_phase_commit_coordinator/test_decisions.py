@@ -27,6 +27,7 @@ from utils.two_phase_commit.actions import (
 )
 from utils.two_phase_commit.coordinator import AttemptState
 from utils.two_phase_commit.messages import Acknowledgement, Attempt, Decision, VoteKind
+from utils.two_phase_commit.watermark import Watermark
 
 POINTS = "points"
 
@@ -174,13 +175,13 @@ def test_a_claim_that_an_order_is_fully_acknowledged_is_checked_with_the_log(dri
     asks = ConfirmFinished(attempt().order_id)
     assert driver.refuse(DB, None) == [asks]
     assert driver.coordinator.failed(asks) == [ConfirmFinished(attempt().order_id, 1)]
-    assert driver.coordinator.confirmed(POSITION + 1) == []
+    assert driver.coordinator.confirmed(Watermark(POSITION + 1)) == []
     assert driver.coordinator.is_finished
 
 
 def test_a_claim_that_the_log_does_not_confirm_raises_an_alarm_and_the_order_is_retried(driver: Driver) -> None:
     driver.refuse(DB, None)
-    (alarm,) = driver.coordinator.confirmed(POSITION)
+    (alarm,) = driver.coordinator.confirmed(Watermark(POSITION))
     assert isinstance(alarm, Alarm)
     assert not driver.coordinator.is_finished
     assert driver.vote(PAYMENT, VoteKind.COMMIT)[-1] == TryAgain(attempt(), 1, "database: refused, payment: commit")
@@ -193,7 +194,7 @@ def test_a_decision_for_an_evicted_order_is_settled_by_the_log(driver: Driver, d
     assert isinstance(decision_message, SendDecision)
     answer = Acknowledgement(decision_message.decision.attempt, done=True, finished=True)
     assert driver.coordinator.acknowledged(decision_message, answer) == [ConfirmFinished(attempt().order_id)]
-    assert driver.coordinator.confirmed(POSITION + 1) == []
+    assert driver.coordinator.confirmed(Watermark(POSITION + 1)) == []
     assert driver.coordinator.is_finished
 
 

@@ -15,6 +15,7 @@ from utils.two_phase_commit.decision_log import (
     resolve,
 )
 from utils.two_phase_commit.messages import Attempt, ResolutionKind
+from utils.two_phase_commit.watermark import Watermark
 
 
 def apply(log: DecisionLog, *commands: Command) -> list[OrderDecision | None]:
@@ -60,16 +61,16 @@ def test_decisions_below_the_watermark_are_evicted_and_cannot_be_recorded_again(
     for number in (1, 2, 3):
         apply(log, RecordDecision(commit(number)))
     apply(log, RecordFinished(order_id(1)), RecordFinished(order_id(3)))
-    assert log.all_finished_below(9) == 2
+    assert log.finished_among(Watermark(9)) == Watermark(9, (2,))
     assert apply(log, PublishFinished(9)) == [None]
     # Not every participant has acknowledged order 2, so the watermark cannot advance past that order.
-    assert log.finished_below == 2
+    assert log.finished.below == 2
     assert [log.decision(order_id(number)) for number in (1, 2, 3)] == [None, commit(2), commit(3)]
     assert apply(log, RecordDecision(reject(1)), RecordFinished(order_id(1))) == [None, None]
     apply(log, RecordFinished(order_id(2)), PublishFinished(9))
-    assert (log.finished_below, log.finished_count, log.unfinished()) == (9, 3, [])
+    assert (log.finished.below, log.finished_count, log.unfinished()) == (9, 3, [])
     assert apply(log, PublishFinished(1), RecordDecision(commit(9))) == [None, commit(9)]
-    assert log.finished_below == 9
+    assert log.finished.below == 9
 
 
 def test_a_snapshot_is_the_whole_state(log: DecisionLog) -> None:

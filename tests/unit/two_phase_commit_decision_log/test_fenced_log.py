@@ -54,6 +54,6 @@ def test_a_log_that_takes_over_another_one_is_the_same(log: FencedLog) -> None:
     mine, theirs = DecisionLog(), log.decisions
     mine.record(RecordDecision(commit(99, 1)))
     unfinished = [decision.order_id for decision in theirs.unfinished()]
-    mine.replace(theirs.page(0, 100), unfinished, theirs.finished_below, theirs.evicted_count)
+    mine.replace(theirs.page(0, 100), unfinished, theirs.finished, theirs.evicted_count)
     assert mine.snapshot() == theirs.snapshot()
-    assert (mine.finished_below, mine.evicted_count) == (4, 3)
+    assert (mine.finished.below, mine.evicted_count) == (4, 3)

@@ -3,6 +3,7 @@
 from utils.domain.order import Reason
 from utils.two_phase_commit.messages import Attempt, Vote, VoteKind
 from utils.two_phase_commit.participant import HoldResult, MemoryRecords, ParticipantCore
+from utils.two_phase_commit.watermark import Watermark
 
 SOLD_OUT = Reason("out_of_stock", "Sold out.")
 YES = HoldResult(VoteKind.COMMIT)
@@ -42,7 +43,7 @@ class Node(ParticipantCore[str]):
 
     def __init__(self) -> None:
         self.resource_manager = FakeResourceManager()
-        self.memory = MemoryRecords[str]({}, 0)
+        self.memory = MemoryRecords[str]({}, Watermark())
         super().__init__(self.resource_manager, self.memory, host="database")
 
     def ask(self, of: Attempt) -> Vote:

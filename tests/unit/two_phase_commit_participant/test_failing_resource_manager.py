@@ -14,6 +14,7 @@ from utils.two_phase_commit.io import journal as journal_module
 from utils.two_phase_commit.io.journal import RECORDS, Journal, JournalledParticipant
 from utils.two_phase_commit.messages import Attempt, Compensated, Compensation, Transaction, VoteKind
 from utils.two_phase_commit.participant import HoldResult, Record
+from utils.two_phase_commit.watermark import Watermark
 
 PLACES = 5
 
@@ -77,12 +78,12 @@ async def test_a_failed_prepare_keeps_the_earlier_hold_and_spares_other_orders(
     places: Places, error: Exception
 ) -> None:
     participant = places.participant
-    await participant.prepare([transaction(attempt(1))], 0)
+    await participant.prepare([transaction(attempt(1))], Watermark())
     places.error = error
     for number in (2, 3, 4):
         failed, votes = await asyncio.gather(
-            participant.prepare([transaction(attempt(number))], 0),
-            participant.prepare([transaction(attempt(order=2))], 0),
+            participant.prepare([transaction(attempt(number))], Watermark()),
+            participant.prepare([transaction(attempt(order=2))], Watermark()),
             return_exceptions=True,
         )
         assert isinstance(failed, Internal)
@@ -104,7 +105,7 @@ async def test_a_storage_error_in_a_resource_manager_ends_the_process(
 
     monkeypatch.setattr(journal_module, "end_process", end)
     places.error = sqlite_error(sqlite3.SQLITE_IOERR_WRITE)
-    vote = asyncio.create_task(places.participant.prepare([transaction(attempt())], 0))
+    vote = asyncio.create_task(places.participant.prepare([transaction(attempt())], Watermark()))
     assert await asyncio.wait_for(exits.get(), 20) == DISK_FAILED
     assert not vote.done()
     vote.cancel()
@@ -113,7 +114,7 @@ async def test_a_storage_error_in_a_resource_manager_ends_the_process(
 async def test_a_refund_is_passed_on_only_for_an_order_that_the_participant_has_committed(places: Places) -> None:
     participant = places.participant
     assert await participant.compensate(compensation(order=1)) == Compensated()
-    await participant.prepare([transaction(attempt(order=1))], 0)
+    await participant.prepare([transaction(attempt(order=1))], Watermark())
     await participant.decide([commit(attempt(order=1))])
     with pytest.raises(FailedPrecondition, match="has been used"):
         await participant.compensate(compensation(order=1))
@@ -124,5 +125,5 @@ async def test_a_value_of_the_wrong_type_fails_its_step_and_is_not_stored(places
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(places, "work", lambda _: 1 / 2)
         with pytest.raises(Internal, match=r"the field work must be `int \| null`, got `float`"):
-            await places.participant.prepare([transaction(attempt())], 0)
+            await places.participant.prepare([transaction(attempt())], Watermark())
     assert (await places.participant.in_doubt(), await places.free()) == ([], PLACES)

@@ -19,6 +19,7 @@ from utils.two_phase_commit.io import journal as journal_module
 from utils.two_phase_commit.io.journal import Journal, JournalDamagedError, JournalledParticipant, StoredRecords
 from utils.two_phase_commit.messages import Vote, VoteKind
 from utils.two_phase_commit.participant import Phase, Record
+from utils.two_phase_commit.watermark import Watermark
 
 
 class HeldJournal(Journal):
@@ -69,7 +70,7 @@ async def running(journal: HeldJournal) -> AsyncIterator[JournalledParticipant[E
 
 def prepare(participant: JournalledParticipant[Earned], *orders: int) -> asyncio.Task[Sequence[Vote]]:
     transactions = [transaction(attempt(order=order)) for order in orders]
-    return asyncio.create_task(participant.prepare(transactions, 0))
+    return asyncio.create_task(participant.prepare(transactions, Watermark()))
 
 
 async def test_a_vote_is_sent_only_once_it_is_durable(journal: HeldJournal) -> None:
@@ -103,12 +104,12 @@ async def test_responses_survive_a_restart(journal: HeldJournal, path: Path) -> 
     async with running(journal) as participant:
         votes = await prepare(participant, 1, 2)
         done = await participant.decide([commit(attempt(order=1))])
-        assert (await participant.prepare([transaction(attempt(order=3))], 100))[0].kind is VoteKind.REFUSED
+        assert (await participant.prepare([transaction(attempt(order=3))], Watermark(100)))[0].kind is VoteKind.REFUSED
     again = HeldJournal(path)
     async with running(again) as participant:
         assert await participant.in_doubt() == [attempt(order=2)]
         assert await participant.decide([commit(attempt(order=1))]) == done
-        assert (await participant.prepare([transaction(attempt(order=2))], 0))[0].kind is VoteKind.REFUSED
+        assert (await participant.prepare([transaction(attempt(order=2))], Watermark()))[0].kind is VoteKind.REFUSED
         assert votes[1].kind is VoteKind.COMMIT
         # Order 1 earned one point per euro, exactly once.
         assert await participant.ask(lambda: Points(again.database).balance("")) == 25

@@ -6,6 +6,7 @@ from tests.support.two_phase_commit.builders import abort, attempt, commit
 from tests.unit.two_phase_commit_participant.fake_resource_manager import NO, SOLD_OUT, YES, Node
 from utils.two_phase_commit.messages import Acknowledgement, Vote, VoteKind
 from utils.two_phase_commit.participant import MemoryRecords
+from utils.two_phase_commit.watermark import Watermark
 
 
 @pytest.fixture
@@ -48,7 +49,7 @@ def test_a_fully_acknowledged_order_is_evicted_and_later_requests_report_that(no
     node.ask(attempt(order=1))
     node.decide(commit(attempt(order=1)))
     node.decide(abort(attempt(order=2), position=10))
-    node.memory.finish_below(11)
+    node.memory.finish(Watermark(11))
     assert node.memory.by_order_id == {}
     for order in (1, 2):
         for decision in (commit(attempt(order=order), position=10), abort(attempt(9, order=order), position=10)):
@@ -59,7 +60,7 @@ def test_a_fully_acknowledged_order_is_evicted_and_later_requests_report_that(no
 
 
 def test_a_commit_of_an_unknown_order_above_the_watermark_raises_an_alarm(node: Node) -> None:
-    node.memory.finish_below(11)
+    node.memory.finish(Watermark(11))
     assert not node.decide(commit(attempt(), position=11)).done
     assert not node.decide(commit(attempt())).done
 
@@ -70,7 +71,7 @@ def test_a_hold_below_the_watermark_is_kept_until_its_decision(node: Node) -> No
     If one still does, the participant must keep its record, or the resources would never be released.
     """
     node.ask(attempt())
-    node.memory.finish_below(11)
+    node.memory.finish(Watermark(11))
     assert node.memory.in_doubt == (attempt(),)
     assert node.decide(commit(attempt(), position=10)) == Acknowledgement(attempt(), True, "code of 1.1")
 
@@ -78,6 +79,6 @@ def test_a_hold_below_the_watermark_is_kept_until_its_decision(node: Node) -> No
 def test_restored_records_are_evicted_as_before(node: Node) -> None:
     node.ask(attempt())
     node.decide(abort(attempt()))
-    again = MemoryRecords(dict(node.memory.by_order_id), finished_below=10)
-    again.finish_below(11)
+    again = MemoryRecords(dict(node.memory.by_order_id), Watermark(10))
+    again.finish(Watermark(11))
     assert again.by_order_id == {}

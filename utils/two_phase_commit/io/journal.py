@@ -28,6 +28,7 @@ from utils.two_phase_commit.messages import (
     Vote,
 )
 from utils.two_phase_commit.participant import ParticipantCore, Phase, Record, ResourceManager, Work
+from utils.two_phase_commit.watermark import Watermark
 
 _T = TypeVar("_T")
 # An SQL function that a schema migration can call.
@@ -189,22 +190,28 @@ class StoredRecords(Generic[Work]):
         self._codec = Codec(kind)
 
     @property
-    def finished_below(self) -> int:
-        (position,) = self._database.execute("SELECT below FROM finished").fetchone()
-        return int(position)
+    def finished(self) -> Watermark:
+        """The table has a row for each exception, and a last one for the watermark's position."""
+        *exceptions, below = sorted({position for (position,) in self._database.execute("SELECT below FROM finished")})
+        return Watermark(below, tuple(exceptions))
 
-    def finish_below(self, position: int) -> None:
-        self._database.execute("UPDATE finished SET below = ? WHERE below < ?", (position, position))
+    def finish(self, finished: Watermark) -> None:
+        before = self.finished
+        if (merged := before.merge(finished)) != before:
+            self._database.execute("DELETE FROM finished")
+            # Release 3.0 reads only the first row, which then covers no order that is not fully acknowledged.
+            rows = [(position,) for position in (*merged.exceptions, merged.below)]
+            self._database.executemany("INSERT INTO finished VALUES (?)", rows)
 
     def evict_finished(self) -> dict[str, int]:
-        """Evicts the same records as MemoryRecords.finish_below, and returns their positions by order id.
+        """Evicts the same records as MemoryRecords.finish, and returns their positions by order id.
 
         It reads every record, so call it regularly.
         """
-        below = self.finished_below
+        covers = self.finished.covers
         rows = self._database.execute("SELECT order_id, record FROM records WHERE NOT prepared").fetchall()
         positions = {order_id: self._codec.decode(data).position for order_id, data in rows}
-        finished = {order_id: position for order_id, position in positions.items() if 0 < position < below}
+        finished = {order_id: position for order_id, position in positions.items() if position and covers(position)}
         self._database.executemany("DELETE FROM records WHERE order_id = ?", [(order_id,) for order_id in finished])
         return finished
 
@@ -259,9 +266,9 @@ class JournalledParticipant(Generic[Work]):
         self._thread = ThreadPoolExecutor(1, thread_name_prefix="journal")
         self._requests: Batcher[Callable[[], Any], Any] = Batcher(self._run_batch, items_max=1_024, calls_max=1)
 
-    async def prepare(self, transactions: Sequence[Transaction], finished_below: int) -> Sequence[Vote]:
+    async def prepare(self, transactions: Sequence[Transaction], finished: Watermark) -> Sequence[Vote]:
         def vote() -> list[Vote]:
-            self.records.finish_below(finished_below)
+            self.records.finish(finished)
             return [self._prepare(transaction) for transaction in transactions]
 
         return await self.ask(vote)

@@ -28,6 +28,7 @@ from utils.two_phase_commit.messages import (
     Vote,
 )
 from utils.two_phase_commit.participant import Record
+from utils.two_phase_commit.watermark import Watermark
 from utils.wire.convert import history_to_proto, order_id_from_proto, packed_history_from_proto
 
 log = get_logger()
@@ -46,8 +47,8 @@ class Participant(Protocol):
     participant responds only after the state that it reports is durable.
     """
 
-    async def prepare(self, transactions: Sequence[Transaction], finished_below: int) -> Sequence[Vote]:
-        """Orders below the queue position `finished_below` are fully acknowledged and may be garbage-collected."""
+    async def prepare(self, transactions: Sequence[Transaction], finished: Watermark) -> Sequence[Vote]:
+        """The orders that `finished` covers are fully acknowledged and may be garbage-collected."""
 
     async def decide(self, decisions: Sequence[Decision]) -> Sequence[Acknowledgement]: ...
 
@@ -92,9 +93,9 @@ class ParticipantClient:
         self._stub = two_phase_commit_pb2_grpc.ParticipantServiceStub(channel)
         self._timeout_s = timeout_s
 
-    async def prepare(self, transactions: Sequence[Transaction], finished_below: int) -> Sequence[Vote]:
+    async def prepare(self, transactions: Sequence[Transaction], finished: Watermark) -> Sequence[Vote]:
         messages = [convert.transaction_to_proto(transaction) for transaction in transactions]
-        request = pb.PrepareRequest(transactions=messages, finished_below=finished_below)
+        request = pb.PrepareRequest(transactions=messages, **convert.finished_fields(finished))
         record_sent(self._name, transactions)
         response = await self._stub.Prepare(request, timeout=grown_s(self._timeout_s))
         votes = [convert.vote_from_proto(vote) for vote in response.votes]
@@ -143,7 +144,8 @@ class ParticipantServicer(two_phase_commit_pb2_grpc.ParticipantServiceServicer, 
         transactions = [convert.transaction_from_proto(message) for message in request.transactions]
         if self._leads():
             record_received(self._name, transactions)
-        votes = await self._participant.prepare(transactions, convert.position_from_proto(request.finished_below))
+        finished = convert.watermark_from_proto(request.finished, request.finished_below)
+        votes = await self._participant.prepare(transactions, finished)
         for transaction, vote in zip(transactions, votes, strict=True):
             annotate_vote(vote, transaction.clock)
             count(f"participant.votes.{vote.kind}")

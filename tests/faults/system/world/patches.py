@@ -210,7 +210,9 @@ def _observe_unlogged_states(system: System, patch: pytest.MonkeyPatch) -> None:
         evicted_before = decisions.evicted_count
         result = record(decisions, command)
         if decisions.evicted_count > evicted_before:
-            system.events.add(current_process().name, "COLLECTS DECISIONS", below=decisions.finished_below)
+            system.events.add(current_process().name, "COLLECTS DECISIONS", below=decisions.finished.below)
+            if decisions.finished.exceptions:
+                system.events.add(current_process().name, "PASSES UNFINISHED ORDERS", watermark=decisions.finished)
         return result
 
     def observed_record_fenced(log: FencedLog, epoch: Epoch, commands: Any) -> object:
