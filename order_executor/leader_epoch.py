@@ -41,7 +41,7 @@ from utils.two_phase_commit.coordinator import Coordinator
 from utils.two_phase_commit.decision_log import PublishFinished
 from utils.two_phase_commit.io.participant_service import Participant
 from utils.two_phase_commit.messages import Attempt
-from utils.two_phase_commit.watermark import StoredWatermark, Watermark
+from utils.two_phase_commit.watermark import StoredWatermark
 
 log = get_logger()
 

@@ -1,6 +1,5 @@
 """Model-checks the order protocol, the rules of bills and the states of orders by exploring every reachable state."""
 
-from tests.faults.model.watermark_world import WATERMARK_MUTANTS, WATERMARK_SCENARIOS, explore_watermark
 import argparse
 import sys
 import time
@@ -14,6 +13,7 @@ from tests.faults.model.payment_explorer import PAYMENT_MUTANTS, PAYMENT_SCENARI
 from tests.faults.model.rules import RULES, Rule
 from tests.faults.model.saving import save_counterexample
 from tests.faults.model.scenarios import SCENARIOS, SHORT, VIOLATIONS, explore, explore_without, world_without
+from tests.faults.model.watermark_world import WATERMARK_MUTANTS, WATERMARK_SCENARIOS, explore_watermark
 
 # A run that takes longer than this many seconds prints its progress.
 QUIET_S = 10
@@ -27,7 +27,9 @@ def main() -> int:
     parser.add_argument("--without", type=Rule, metavar="RULE", help="print what breaks without this rule")
     parser.add_argument("--save", type=Path, metavar="FILE", help="with --without, save the trace as an HTML file")
     parser.add_argument(
-        "--mutant", choices=[*BILL_MUTANTS, *ORDER_MUTANTS, *PAYMENT_MUTANTS, *WATERMARK_MUTANTS], help="print what this mutant breaks"
+        "--mutant",
+        choices=[*BILL_MUTANTS, *ORDER_MUTANTS, *PAYMENT_MUTANTS, *WATERMARK_MUTANTS],
+        help="print what this mutant breaks",
     )
     parser.add_argument("--model-only", action="store_true", help="do not run the real code beside the model")
     arguments = parser.parse_args()

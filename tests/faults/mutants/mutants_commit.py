@@ -1,6 +1,5 @@
 """Mutants of two-phase commit. Each docstring describes the resulting failure. See simulation/mutation.py."""
 
-from utils.two_phase_commit.watermark import Watermark
 from collections.abc import Sequence
 from typing import Any
 
@@ -21,6 +20,7 @@ from utils.two_phase_commit.decision_log import DecisionLog
 from utils.two_phase_commit.io.journal import JournalledParticipant
 from utils.two_phase_commit.messages import Acknowledgement, Decision, ResolutionKind, Vote, VoteKind
 from utils.two_phase_commit.participant import HoldResult, ParticipantCore, Phase, Record
+from utils.two_phase_commit.watermark import Watermark
 
 _COORDINATOR = "tests/unit/two_phase_commit_coordinator/test_coordinator.py::test_"
 _DECISIONS = "tests/unit/two_phase_commit_coordinator/test_decisions.py::test_"

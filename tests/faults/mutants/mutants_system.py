@@ -1,6 +1,5 @@
 """Mutants that the simulator of the whole system must find. See tests/faults/simulation/mutation.py."""
 
-from utils.two_phase_commit.watermark import Watermark
 import asyncio
 from collections.abc import Collection
 from dataclasses import replace
@@ -31,6 +30,7 @@ from utils.storage.format_levels import NEWEST_LEVEL
 from utils.two_phase_commit.fenced_log import FencedLog
 from utils.two_phase_commit.io.journal import Journal
 from utils.two_phase_commit.messages import ResolutionKind
+from utils.two_phase_commit.watermark import Watermark
 
 _AIMED = "tests/faults/system/test_sample.py::test_the_guarantees_hold_under_aimed_faults_with_small_thresholds"
 _ONE_AIM = "tests/faults/system/test_aimed.py::test_the_shop_recovers_from_a_fault"

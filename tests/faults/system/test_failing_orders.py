@@ -3,29 +3,28 @@
 The simulator fails any run in which a process exits.
 """
 
-from tests.faults.system.world.system import DATABASE
-from utils.pb.witness_pb2_grpc import WitnessServiceStub
-from utils.pb.witness_pb2 import GetMarksRequest
-from tests.faults.system.customers import STOCK
-from order_executor.steps import FINISHED_DELAY_S
-from order_executor.retry_policy import POLL_WAIT_S
 import asyncio
 from collections.abc import Callable
 from typing import Any
 
 import pytest
 
+from order_executor.retry_policy import POLL_WAIT_S
+from order_executor.steps import FINISHED_DELAY_S
 from order_queue.queue_core import QueueCore
 from payment.payments import Payments
 from tests.faults.system import added_participant, faults, seeds, states
 from tests.faults.system.added_participant import NAME, AddedParticipant, Seats
+from tests.faults.system.customers import STOCK
 from tests.faults.system.failing_orders import BUGS, COPIES, Bug, fail_and_end, planted, reserved_copies
 from tests.faults.system.guarantees import check_guarantees
 from tests.faults.system.run import simulate
 from tests.faults.system.shop import SimulatedShop
-from tests.faults.system.world.system import EXECUTORS, PAYMENT, Setup
+from tests.faults.system.world.system import DATABASE, EXECUTORS, PAYMENT, Setup
 from utils.clocks.history import unpack
 from utils.domain.order_number import order_number
+from utils.pb.witness_pb2 import GetMarksRequest
+from utils.pb.witness_pb2_grpc import WitnessServiceStub
 from utils.rpc.containment import BUG_EVENT
 from utils.rpc.errors import FailedPrecondition, Internal, ServiceError
 from utils.two_phase_commit.io.journal import JournalledParticipant

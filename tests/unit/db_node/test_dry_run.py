@@ -1,7 +1,5 @@
 """A command that meets a bug, or that would store what cannot be read back, stays out of the database's log."""
 
-from utils.two_phase_commit.messages import Vote, VoteKind
-from utils.two_phase_commit.watermark import Watermark
 import msgspec
 import pytest
 
@@ -13,6 +11,8 @@ from tests.support.db_node.words import Database
 from tests.support.two_phase_commit.builders import attempt, commit, transaction
 from utils.observe import bugs
 from utils.rpc.errors import Internal
+from utils.two_phase_commit.messages import Vote, VoteKind
+from utils.two_phase_commit.watermark import Watermark
 
 
 async def test_a_commit_without_a_code_fails_with_the_name_of_the_field(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -54,7 +54,9 @@ async def test_the_copies_of_a_commit_that_meets_a_bug_count_as_sold(monkeypatch
     primary = Primary()
 
     async def vote_for(copies: int, order: int) -> Vote:
-        (vote,) = await primary.participant.prepare([transaction(attempt(order=order), ("Book B", copies))], Watermark())
+        (vote,) = await primary.participant.prepare(
+            [transaction(attempt(order=order), ("Book B", copies))], Watermark()
+        )
         return vote
 
     for order in (1, 2):

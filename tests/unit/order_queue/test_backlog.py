@@ -1,6 +1,5 @@
 """Lists, sums and new orders while many orders are pending or unrecorded."""
 
-from order_queue.queue_commands import Resume
 import asyncio
 from typing import Any
 from unittest import mock
@@ -11,7 +10,7 @@ from msgspec.structs import replace
 from bookstore.shop.extensions.order_queue.commands import SetLive
 from bookstore.shop.rules.orders.order_filter import RecordFilter
 from bookstore.shop.rules.orders.order_lists import LISTS
-from order_queue.queue_commands import Bounds
+from order_queue.queue_commands import Bounds, Resume
 from tests.support.order_queue import words
 from tests.support.order_queue.harness import Harness
 from tests.support.order_queue.in_memory import NO_BOUNDS

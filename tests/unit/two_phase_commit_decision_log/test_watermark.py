@@ -2,8 +2,8 @@
 
 from hypothesis import given, strategies as st
 
-from utils.two_phase_commit.convert import finished_fields, watermark_from_proto
 from utils.pb.two_phase_commit_pb2 import PrepareRequest
+from utils.two_phase_commit.convert import finished_fields, watermark_from_proto
 from utils.two_phase_commit.watermark import Watermark
 
 POSITIONS = st.integers(0, 12)
