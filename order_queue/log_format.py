@@ -10,7 +10,7 @@ from typing import Any, Final
 import msgspec
 from msgspec.structs import astuple
 
-from order_queue.queue_commands import Activate, Adopt, Enqueue, QueueCommand, Resume
+from order_queue.queue_commands import Activate, Adopt, Enqueue, Evict, MarkRecorded, QueueCommand, Resume
 from utils.domain.order import QueuedOrder
 from utils.extensions import WRITTEN_WITH_SHOP
 from utils.storage.format_levels import FLOOR_LEVEL, NEWEST_LEVEL
@@ -22,6 +22,7 @@ _ORDER_FIELDS_SINCE: Final[dict[str, int]] = {
     "terms.seller.note": 15,
 }
 _RECOVERY_SINCE: Final = 15
+EXCEPTIONS_SINCE: Final = 18
 # Every program that wrote an earlier version had the shop.
 _FIRST_VERSION: Final = 17
 
@@ -67,6 +68,8 @@ def format_of(command: QueueCommand) -> int:
     """
     if isinstance(command, Resume | Adopt):
         return _RECOVERY_SINCE
+    if isinstance(command, MarkRecorded | Evict) and command.except_ids:
+        return EXCEPTIONS_SINCE
     fields = _ORDER_FIELDS_SINCE.items() if isinstance(command, Enqueue) else ()
     return max((since for path, since in fields if _is_set(command, path)), default=0)
 

@@ -213,10 +213,10 @@ class QueueMachine(RetainedOrders):
         match command:
             case commands.Enqueue() | commands.RecordRejection() | commands.CompleteOrders():
                 return self.queue.apply(index, command)
-            case commands.MarkRecorded(up_to_index):
-                self._mark_recorded(up_to_index)
-            case commands.Evict(up_to_index, orders_max):
-                return self._evict(up_to_index, orders_max)
+            case commands.MarkRecorded(up_to_index, except_ids):
+                self._mark_recorded(up_to_index, except_ids)
+            case commands.Evict(up_to_index, orders_max, except_ids):
+                return self._evict(up_to_index, orders_max, except_ids)
             case commands.Resume():
                 self._resume(index, command)
             case commands.Adopt():

@@ -49,14 +49,16 @@ class CompleteOrders(msgspec.Struct, frozen=True, tag="Complete", omit_defaults=
     at_ms: int = 0
 
 
-class MarkRecorded(msgspec.Struct, frozen=True, tag="MarkRecorded"):
+class MarkRecorded(msgspec.Struct, frozen=True, tag="MarkRecorded", omit_defaults=True):
     """Records that PostgreSQL has stored every change made to completed orders up to the given log index."""
 
     up_to_index: int
+    # These orders could not be written, and stay unrecorded (records/watermark.py).
+    except_ids: tuple[str, ...] = ()
 
 
 # The stored tag predates the name of the class, and must not change.
-class Evict(msgspec.Struct, frozen=True, tag="Forget"):
+class Evict(msgspec.Struct, frozen=True, tag="Forget", omit_defaults=True):
     """Evicts the orders that completed at or before log index `up_to_index` and are already in PostgreSQL.
 
     The queue remembers the ids of evicted orders. One command evicts at most `orders_max` orders, oldest first.
@@ -64,6 +66,8 @@ class Evict(msgspec.Struct, frozen=True, tag="Forget"):
 
     up_to_index: int
     orders_max: int
+    # These orders stay in memory. Any other unrecorded order also keeps all later ones there.
+    except_ids: tuple[str, ...] = ()
 
 
 class Resume(msgspec.Struct, frozen=True, tag="Resume"):

@@ -132,7 +132,7 @@ def _check_and_write(
         if set_aside:
             path.rename(set_aside)
     try:
-        report.record_backup(shop, status.recorded_up_to, path.absolute())
+        report.record_backup(shop, status, path.absolute())
     except ShopError as error:
         return Backup(path, status.missing, str(error), set_aside)
     return Backup(path, status.missing, set_aside=set_aside)

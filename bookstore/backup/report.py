@@ -10,7 +10,7 @@ from typing import Final
 from bookstore.connection import ClusterConnection
 from bookstore.errors import RefusedError, ShopError
 from bookstore.operation import order_archive
-from utils.pb.archive_pb2 import SetBackupProblemRequest
+from utils.pb.archive_pb2 import CheckArchiveResponse, SetBackupProblemRequest
 
 # In Compose, this variable has the host's name for the working directory.
 _ON_HOST: Final = "BACKUP_DIR_ON_HOST"
@@ -30,9 +30,9 @@ class NotReadBackError(RefusedError):
     """A restore could not read the new backup, so it was deleted."""
 
 
-def record_backup(shop: ClusterConnection, recorded_up_to: int, path: Path) -> None:
-    """`recorded_up_to` is from a `check_archive` that returned before the backup began. Raises ShopError."""
-    order_archive.record_backup(shop, recorded_up_to, _as_utf8(location(path)))
+def record_backup(shop: ClusterConnection, before: CheckArchiveResponse, path: Path) -> None:
+    """`before` is from a `check_archive` that returned before the backup began. Raises ShopError."""
+    order_archive.record_backup(shop, before, _as_utf8(location(path)))
 
 
 def set_problem(shop: ClusterConnection, problem: str) -> None:

@@ -18,9 +18,9 @@ def check_archive(
     return connection.run(connection.archive.CheckArchive, request, timeout=_TIMEOUT_S)
 
 
-def record_backup(connection: ClusterConnection, recorded_up_to: int, location: str = "") -> None:
-    """Records a finished backup. `recorded_up_to` is from a `check_archive` that returned before the backup began."""
-    request = RecordBackupRequest(recorded_up_to=recorded_up_to, location=location)
+def record_backup(connection: ClusterConnection, before: CheckArchiveResponse, location: str = "") -> None:
+    """Records a finished backup. `before` is from a `check_archive` that returned before the backup began."""
+    request = RecordBackupRequest(recorded_up_to=before.recorded_up_to, except_ids=before.except_ids, location=location)
     connection.run(connection.archive.RecordBackup, request, timeout=_TIMEOUT_S)
 
 

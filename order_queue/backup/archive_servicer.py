@@ -2,6 +2,8 @@
 
 from typing import Final
 
+from order_queue import validation
+from order_queue.records.watermark import Watermark
 from order_queue.replica import QueueReplica
 from utils.domain.order_record import OrderRecord
 from utils.pb import archive_pb2 as pb, archive_pb2_grpc, fulfilment_pb2
@@ -32,8 +34,9 @@ class ArchiveServicer(archive_pb2_grpc.ArchiveServiceServicer):
             is_live=self._machine.is_live, evicted_ids=filter(self._machine.is_evicted, request.order_ids)
         )
         if self._replica.keeper is not None:
-            unrecorded = self._machine.first_unrecorded_index
-            response.recorded_up_to = unrecorded - 1 if unrecorded else self._replica.last_applied
+            recorded = self._replica.keeper.recorded()
+            response.recorded_up_to = recorded.up_to_index
+            response.except_ids.extend(recorded.except_ids)
             with self._replica.keeper_errors():
                 await self._replica.keeper.check(thorough=request.thorough)
                 last = await self._replica.keeper.last_backup()
@@ -49,9 +52,10 @@ class ArchiveServicer(archive_pb2_grpc.ArchiveServiceServicer):
         if request.recorded_up_to > self._replica.last_applied:
             raise InvalidArgument(f"the queue's log has not reached index {request.recorded_up_to}")
         _check_text("location", request.location)
+        covered = Watermark(request.recorded_up_to, tuple(map(validation.order_id, request.except_ids)))
         if self._replica.keeper is not None:
             with self._replica.keeper_errors():
-                await self._replica.keeper.record_backup(request.recorded_up_to, request.location)
+                await self._replica.keeper.record_backup(covered, request.location)
         return pb.RecordBackupResponse()
 
     async def SetBackupProblem(

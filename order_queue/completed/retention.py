@@ -4,7 +4,7 @@ The id of an evicted order is kept, because an order must never run twice.
 """
 
 import itertools
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from typing import NamedTuple
 
 from order_queue.completed.evicted_changes import EvictedChanges
@@ -53,11 +53,18 @@ class RetainedOrders:
         """Whether the order is completed, in memory or evicted. This decodes no record."""
         return order_id in self._completed.heads or order_id in self._evicted
 
+    def is_remembered(self, order_id: str) -> bool:
+        """Whether the order is completed and still in memory."""
+        return order_id in self._completed.heads
+
+    def is_unrecorded(self, order_id: str) -> bool:
+        return order_id in self._unrecorded
+
     def unrecorded_ids(self) -> list[str]:
         """Returns the ids of the completed orders whose latest change PostgreSQL may not have."""
         return list(self._unrecorded)
 
-    def first_unrecorded(self, count: int) -> list[OrderRecord]:
+    def first_unrecorded(self, count: int, after_index: int = 0) -> list[OrderRecord]:
         """Returns the next `count` completed orders to write to PostgreSQL, oldest change first.
 
         Orders that changed at the same log index are always returned together, because MarkRecorded marks all of them
@@ -67,8 +74,12 @@ class RetainedOrders:
         for order_id, index in self._unrecorded.items():
             if len(chosen) >= count and index != chosen[-1].changed_index:
                 break
-            chosen.append(self._completed.get(order_id))
+            if index > after_index:
+                chosen.append(self._completed.get(order_id))
         return chosen
+
+    def unrecorded_among(self, order_ids: Iterable[str]) -> list[OrderRecord]:
+        return [self._completed.get(order_id) for order_id in order_ids if order_id in self._unrecorded]
 
     def completed_ids(self) -> list[str]:
         """Returns the ids of the completed orders that are still in memory."""
@@ -78,15 +89,16 @@ class RetainedOrders:
         """Yields up to `count` of the completed orders that are still in memory, newest first."""
         return map(self._completed.get, itertools.islice(reversed(self._completed.heads), count))
 
-    def evictable(self, up_to_index: int, orders_max: int) -> list[str]:
+    def evictable(self, up_to_index: int, orders_max: int, except_ids: Iterable[str] = ()) -> list[str]:
         """Returns the ids of the orders that `Evict` would evict now."""
-        if (first := self.first_unrecorded_index) is not None:
+        kept = frozenset(except_ids)
+        if (first := self.first_unrecorded_index(excluding=kept)) is not None:
             up_to_index = min(up_to_index, first - 1)
         found: list[str] = []
         for order_id in self._eviction_candidates():
             if len(found) == orders_max or self._completed.heads[order_id].ended_index > up_to_index:
                 break
-            if self._is_settled(order_id, up_to_index):
+            if order_id not in kept and self._is_settled(order_id, up_to_index):
                 found.append(order_id)
         return found
 
@@ -94,10 +106,12 @@ class RetainedOrders:
         """Returns that field of a completed order's record, without decoding it. Raises KeyError."""
         return self._completed.heads[order_id].changed_index
 
-    @property
-    def first_unrecorded_index(self) -> int | None:
-        """The log index of the oldest change that PostgreSQL may not have."""
-        return next(iter(self._unrecorded.values()), None)
+    def first_unrecorded_index(self, *, excluding: Collection[str] = ()) -> int | None:
+        """Returns the log index of the oldest change that PostgreSQL may not have."""
+        return next((index for order_id, index in self._unrecorded.items() if order_id not in excluding), None)
+
+    def unrecorded_count_up_to(self, up_to_index: int) -> int:
+        return sum(1 for _ in self._unrecorded_up_to(up_to_index))
 
     @property
     def remembered_count(self) -> int:
@@ -147,13 +161,15 @@ class RetainedOrders:
         self._unrecorded.pop(order_id, None)
         self._evicted.discard(order_id)
 
-    def _mark_recorded(self, up_to_index: int) -> None:
-        recorded = itertools.takewhile(lambda order_id: self._unrecorded[order_id] <= up_to_index, self._unrecorded)
-        for order_id in list(recorded):
+    def _unrecorded_up_to(self, up_to_index: int) -> Iterator[str]:
+        return itertools.takewhile(lambda order_id: self._unrecorded[order_id] <= up_to_index, self._unrecorded)
+
+    def _mark_recorded(self, up_to_index: int, except_ids: Iterable[str] = ()) -> None:
+        for order_id in set(self._unrecorded_up_to(up_to_index)).difference(except_ids):
             del self._unrecorded[order_id]
 
-    def _evict(self, up_to_index: int, orders_max: int) -> Evicted:
-        evicted = self.evictable(up_to_index, orders_max)
+    def _evict(self, up_to_index: int, orders_max: int, except_ids: Iterable[str] = ()) -> Evicted:
+        evicted = self.evictable(up_to_index, orders_max, except_ids)
         for order_id in evicted:
             head = self._completed.remove(order_id)
             self._completed_ids_by_position.pop(head.position, None)

@@ -7,6 +7,8 @@
 | is far behind after an outage | lets the recorder catch up first, so that no order is written twice |
 | is replaced by a standby | does the same, and again after every write that still reaches the old primary |
 | lacks evicted orders, or their latest changes | counts them and raises an alarm, until they are restored or accepted |
+| lacks an order that the recorder cannot write | does not count it, because that order is read from memory |
+| has lost an order that cannot be written again | counts it too, keeps it in memory, and retries |
 
 Writes are idempotent and never replace a newer row, so a deposed leader does no harm.
 """
@@ -17,13 +19,15 @@ from typing import Final
 
 from order_queue.machine import QueueMachine
 from order_queue.records.archive_store import ArchiveStore, LastBackup
+from order_queue.records.failing_rows import write_all_possible
 from order_queue.records.record_store import STORE_ERRORS
+from order_queue.records.watermark import Watermark, passing, recorded_up_to
 from order_queue.wakeups import UNRECORDED, Wakeups
 from utils.domain.order_record import OrderRecord
 from utils.observe.logging import get_logger
 from utils.raft.consensus import Consensus
 from utils.rpc.errors import FailedPrecondition
-from utils.runtime.retries import repeat
+from utils.runtime.retries import keep_running, repeat
 
 log = get_logger()
 
@@ -53,9 +57,15 @@ class ArchiveKeeper:
         self._compared: tuple[int, str] | None = None
         # PostgreSQL must have `_expected` orders that were completed up to the log index `_expected_at`.
         self._expected = self._expected_at = 0
+        # That number leaves out these orders, which the comparison could not write.
+        self._unexpected_ids: list[str] = []
+        # The recorded orders in memory that PostgreSQL has lost, and that cannot be written again.
+        self._unrepaired_ids: set[str] = set()
+        # The recorder sets this to the unrecorded orders that it cannot write.
+        self.failing_ids: frozenset[str] = frozenset()
         # The servers that the recorder has written to since the last check.
         self._written_to: set[str] = set()
-        # The number of evicted orders that PostgreSQL lacks or has in an old state, unless their loss is accepted.
+        # The number of recorded orders that PostgreSQL lacks or has in an old state, unless their loss is accepted.
         self.missing = 0
         # Those of them that PostgreSQL has in an old state.
         self.outdated_ids: list[str] = []
@@ -73,7 +83,7 @@ class ArchiveKeeper:
                 await self._node.changed()
 
         try:
-            await repeat("check the order records", step, every_s=CHECK_INTERVAL_S, survives=STORE_ERRORS)
+            await keep_running(repeat, "check the order records", step, every_s=CHECK_INTERVAL_S, survives=STORE_ERRORS)
         finally:
             await self._store.close()
 
@@ -112,21 +122,30 @@ class ArchiveKeeper:
             self.missing = len(self.outdated_ids)
         log.warning("the owner has accepted the loss of order records", orders=orders)
 
-    async def clear_for_eviction(self, up_to_index: int, orders_max: int, *, is_forced: bool) -> int:
-        """Returns the index up to which orders may be evicted, after making sure that PostgreSQL has them.
+    async def clear_for_eviction(self, up_to_index: int, orders_max: int, *, is_forced: bool) -> Watermark:
+        """Returns up to where orders may be evicted, after making sure that PostgreSQL has them.
 
         `is_forced` means that the queue is out of memory. A live shop then evicts even what no backup has.
         """
         await self.check()
-        backed_up_to = (await self._store.last_backup()).up_to_index
+        backup = await self._store.last_backup()
+        kept_ids = self.failing_ids | self._unrepaired_ids
         if self._machine.is_live and not is_forced:
-            up_to_index = min(up_to_index, backed_up_to)
-        records = await self._repair(self._machine.evictable(up_to_index, orders_max))
-        if unprotected := sum(record.changed_index > backed_up_to for record in records):
+            up_to_index = min(up_to_index, backup.up_to_index)
+            kept_ids = kept_ids.union(backup.except_ids)
+        cleared = passing(self._machine, up_to_index, kept_ids)
+        evictable = self._machine.evictable(cleared.up_to_index, orders_max, cleared.except_ids)
+        records, failed_ids = await self._repair(evictable)
+        if failed_ids:
+            # The next check counts these orders, and the next eviction passes them.
+            self._compared = None
+        if failed_ids or not records:
+            return Watermark(0)
+        if unprotected := sum(not backup.has(record) for record in records):
             await self._store.add_unprotected(unprotected)
             if self._machine.is_live:
                 log.warning("evicting orders that are in no backup", orders=unprotected)
-        return up_to_index if records else 0
+        return cleared
 
     async def last_backup(self) -> LastBackup:
         last = await self._store.last_backup()
@@ -136,9 +155,15 @@ class ArchiveKeeper:
         absent = self.missing - len(self.outdated_ids) + last.accepted_loss
         return LastBackup(unprotected=max(0, evicted - absent), accepted_loss=last.accepted_loss, problem=last.problem)
 
-    async def record_backup(self, up_to_index: int, location: str = "") -> None:
+    def recorded(self) -> Watermark:
+        """Returns what PostgreSQL has, and so what a backup of its tables would cover."""
+        last_applied = self._node.status.last_applied + self._machine.skipped
+        up_to_index = recorded_up_to(self._machine, last_applied, self.failing_ids)
+        return passing(self._machine, up_to_index, self.failing_ids | self._unrepaired_ids)
+
+    async def record_backup(self, covered: Watermark, location: str = "") -> None:
         await self.check()
-        await self._store.record_backup(up_to_index, location)
+        await self._store.record_backup(covered.up_to_index, location, covered.except_ids)
 
     async def set_backup_problem(self, problem: str) -> None:
         await self.check()
@@ -152,15 +177,17 @@ class ArchiveKeeper:
         if thorough or now != self._compared:
             await self._store.prepare_last_backup()
             await self._compare_all()
+        elif self._unrepaired_ids:
+            await self._repair(sorted(self._unrepaired_ids))
         elif not self.missing:
             return
-        lost = max(0, self._expected - await self._store.count_completed(self._expected_at))
+        lost = max(0, self._expected - await self._store.count_completed(self._expected_at, self._unexpected_ids))
         accepted = (await self._store.last_backup()).accepted_loss
         if lost < accepted:
             # Orders were restored after all. The surplus would hide a later loss.
             await self._store.set_accepted_loss(lost)
         outdated = await self._find_outdated()
-        missing = max(0, lost - accepted) + len(outdated)
+        missing = max(0, lost - accepted) + len(outdated) + len(self._unrepaired_ids)
         if missing > self.missing or set(outdated) - set(self.outdated_ids):
             if await self._store.incarnation() != now[1]:
                 raise CatchingUpError("PostgreSQL has restarted or was replaced during its comparison with the queue")
@@ -188,19 +215,31 @@ class ArchiveKeeper:
         expected = self._machine.completed_count
         # The node's status may lag behind the state machine. The orders of those last entries are still in memory.
         index = self._node.status.last_applied + self._machine.skipped
+        unexpected_ids: list[str] = []
+        self._unrepaired_ids.intersection_update(order_ids)
         for start in range(0, len(order_ids), _BATCH):
-            records = await self._repair(order_ids[start : start + _BATCH])
+            records, failed_ids = await self._repair(order_ids[start : start + _BATCH])
             index = max([index, *(record.ended_index for record in records)])
-        self._expected, self._expected_at = expected, index
+            unexpected_ids += failed_ids
+        self._expected, self._expected_at = expected - len(unexpected_ids), index
+        self._unexpected_ids = unexpected_ids
 
-    async def _repair(self, order_ids: Sequence[str]) -> list[OrderRecord]:
-        """Writes those of the orders whose latest change PostgreSQL lacks. Returns the records of all of them."""
+    async def _repair(self, order_ids: Sequence[str]) -> tuple[list[OrderRecord], set[str]]:
+        """Writes those of the orders whose latest change PostgreSQL lacks.
+
+        Returns the records of all of them, and the ids of those that cannot be written.
+        """
         # A backup needs PostgreSQL to hold nothing that is newer than its capture of the queue.
         while self._wakeups.is_paused:
             await self._wakeups.wait(UNRECORDED)
         records = [record for record in map(self._machine.record, order_ids) if record is not None]
+        unrecorded_ids = set(filter(self._machine.is_unrecorded, order_ids))
         stored = await self._store.changed_indexes(order_ids) if records else {}
+        failed_ids: set[str] = set()
         if lacking := [record for record in records if stored.get(record.order_id, 0) < record.changed_index]:
-            await self._store.write(lacking)
-            log.info("wrote order records that PostgreSQL lacked", orders=len(lacking))
-        return records
+            failed_ids = set(await write_all_possible(self._store, lacking))
+            if written := len(lacking) - len(failed_ids):
+                log.info("wrote order records that PostgreSQL lacked", orders=written)
+        self._unrepaired_ids.difference_update(order_ids)
+        self._unrepaired_ids.update(failed_ids - unrecorded_ids)
+        return records, failed_ids

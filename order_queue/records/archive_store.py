@@ -6,6 +6,7 @@ from typing import Final
 import msgspec
 
 from order_queue.records.record_store import INCARNATION, RecordStore
+from utils.domain.order_record import OrderRecord
 
 _TABLES: Final = """
 -- The table is lost together with the orders, after which the shop acts as if it had no backup and had accepted no
@@ -19,7 +20,8 @@ CREATE TABLE IF NOT EXISTS last_backup (
 );
 -- An earlier version may have created the table, and keeps working with these columns.
 ALTER TABLE last_backup
-ADD COLUMN IF NOT EXISTS location text NOT NULL DEFAULT '', ADD COLUMN IF NOT EXISTS problem text NOT NULL DEFAULT '';
+ADD COLUMN IF NOT EXISTS location text NOT NULL DEFAULT '', ADD COLUMN IF NOT EXISTS problem text NOT NULL DEFAULT '',
+ADD COLUMN IF NOT EXISTS except_ids text[] NOT NULL DEFAULT '{}';
 -- The queue's nodes forget evicted changes when they restart, so those that were found to be lost are stored here.
 CREATE TABLE IF NOT EXISTS lost_changes (
     order_id      text PRIMARY KEY,
@@ -39,10 +41,10 @@ SELECT lost_changes.* FROM lost_changes JOIN order_records USING (order_id)
 WHERE order_records.changed_index < lost_changes.changed_index ORDER BY order_id
 """
 _RECORD_BACKUP: Final = """
-INSERT INTO last_backup VALUES (true, extract(epoch FROM now()) * 1000, %s, 0, 0, %s)
+INSERT INTO last_backup VALUES (true, extract(epoch FROM now()) * 1000, %s, 0, 0, %s, '', %s)
 ON CONFLICT (is_only_row) DO UPDATE
 SET finished_at_ms = EXCLUDED.finished_at_ms, up_to_index = EXCLUDED.up_to_index, unprotected = 0,
-    location = EXCLUDED.location, problem = ''
+    location = EXCLUDED.location, problem = '', except_ids = EXCLUDED.except_ids
 WHERE last_backup.up_to_index <= EXCLUDED.up_to_index
 """
 _SET_PROBLEM: Final = """
@@ -71,6 +73,11 @@ class LastBackup(msgspec.Struct, frozen=True):
     location: str = ""
     # Why backups have failed since, or "".
     problem: str = ""
+    # The backup's tables lack these orders, because they could not be recorded. Only its copy of the queue has them.
+    except_ids: frozenset[str] = frozenset()
+
+    def has(self, record: OrderRecord) -> bool:
+        return record.changed_index <= self.up_to_index and record.order_id not in self.except_ids
 
 
 class LostChange(msgspec.Struct, frozen=True):
@@ -90,8 +97,9 @@ class ArchiveStore(RecordStore):
         rows = await self._query(_CHANGED, (list(order_ids),))
         return {row["order_id"]: row["changed_index"] for row in rows}
 
-    async def count_completed(self, up_to_index: int) -> int:
-        (row,) = await self._query("SELECT count(*) FROM order_records WHERE ended_index <= %s", (up_to_index,))
+    async def count_completed(self, up_to_index: int, excluding: Sequence[str]) -> int:
+        query = "SELECT count(*) FROM order_records WHERE ended_index <= %s AND order_id <> ALL(%s)"
+        (row,) = await self._query(query, (up_to_index, list(excluding)))
         return int(row["count"])
 
     async def prepare_last_backup(self) -> None:
@@ -110,8 +118,8 @@ class ArchiveStore(RecordStore):
         rows = await self._read("SELECT * FROM last_backup")
         return msgspec.convert(rows[0] if rows else {}, LastBackup)
 
-    async def record_backup(self, up_to_index: int, location: str = "") -> None:
-        await self._query(_RECORD_BACKUP, (up_to_index, location))
+    async def record_backup(self, up_to_index: int, location: str = "", except_ids: Sequence[str] = ()) -> None:
+        await self._query(_RECORD_BACKUP, (up_to_index, location, list(except_ids)))
 
     async def set_backup_problem(self, problem: str) -> None:
         await self._query(_SET_PROBLEM, (problem,))

@@ -16,6 +16,7 @@ from psycopg.types.json import Json
 from utils.domain.order import QueuedOrder
 from utils.domain.order_record import OrderRecord
 from utils.extensions import WRITTEN_WITH_SHOP
+from utils.rpc.skipped_orders import of_type
 from utils.storage.formats import ForeignFormatError
 
 Row = dict[str, Any]
@@ -61,8 +62,19 @@ class RowFormat:
     def batch_of(self, records: Sequence[OrderRecord]) -> Json:
         """Returns the parameter of `insert`. One statement can write a row only once, so it gets the newest version."""
         newest = {record.order_id: record for record in sorted(records, key=lambda record: record.changed_index)}
-        rows = map(self._row_of, newest.values())
-        return as_batch([{name: row[name] for name in self._columns if row[name] is not None} for row in rows])
+        return as_batch([self._stored_row_of(record) for record in newest.values()])
+
+    def _stored_row_of(self, record: OrderRecord) -> Row:
+        """Raises an exception if the row could not be read back, because it will be the order's only copy."""
+        values = self._row_of(record)
+        row = {name: value for name in self._columns if (value := values[name]) is not None}
+        # A conversion trusts an object that already has the right class, so it gets plain values, as from PostgreSQL.
+        of_type(OrderRecord, self.record_of(msgspec.to_builtins(row, builtin_types=(bytes, datetime))))
+        for name, value in row.items():
+            if type(value) is bytes:
+                row[name] = _as_bytea(value)
+        row["story"] = [_as_bytea(event) for event in row["story"]]
+        return row
 
     def _row_of(self, record: OrderRecord) -> Row:
         """Returns a value for every column. The result also has other keys."""
@@ -75,24 +87,18 @@ class RowFormat:
         row["more_fields"] = {name: row[name] for name, usual in more_fields if row.get(name, usual) != usual}
         for name in ("terms", "review_reasons", "adjustments", "more_fields"):
             row[name] = row[name] or None
-        return row | {
-            "changed_index": record.changed_index,
-            "state": record.state.value,
-            "fingerprint": as_bytea(record.fingerprint),
-            "delivery": as_bytea(record.delivery),
-            "story": [as_bytea(event) for event in record.history],
-        }
+        return row | {"changed_index": record.changed_index, "state": record.state.value, "story": record.history}
 
     def record_of(self, row: Row) -> OrderRecord:
         """Raises ForeignFormatError for a row of the shop, whose bill the checkout's record could not hold."""
-        if any(row[name] is not None for name in _SHOPS_COLUMNS):
+        if any(row.get(name) is not None for name in _SHOPS_COLUMNS):
             raise ForeignFormatError("an order in PostgreSQL", WRITTEN_WITH_SHOP)
         return msgspec.convert(self._fields_of(row), OrderRecord)
 
     def _fields_of(self, row: Row) -> Row:
         # Rows written by earlier versions have NULL in the newer columns. Omit those values, so that the fields get
         # their defaults.
-        values = {name: value for name, value in row.items() if value is not None} | (row["more_fields"] or {})
+        values = {name: value for name, value in row.items() if value is not None} | (row.get("more_fields") or {})
         if "items" in values:
             values["order"] = values | {
                 "instrument": {name: row[f"payment_{name}"] for name in ("method", "brand", "last_four")},
@@ -109,6 +115,6 @@ def as_batch(rows: Sequence[Row]) -> Json:
     return Json(rows, dumps=msgspec.json.encode)
 
 
-def as_bytea(value: bytes) -> str:
+def _as_bytea(value: bytes) -> str:
     """Returns PostgreSQL's text form of a binary column. It would store JSON's usual base64 without decoding it."""
     return f"\\x{value.hex()}"

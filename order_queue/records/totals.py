@@ -16,8 +16,10 @@ from order_queue.queue_commands import Completed, Registered
 from order_queue.records.record_store import STORE_ERRORS, RecordStore
 from order_queue.wakeups import Wakeups, WakingMachine
 from utils.domain.order_record import OrderRecord
+from utils.identity.permissions import ORDER_QUEUE
 from utils.raft.consensus import Consensus
-from utils.runtime.retries import Backoff, repeat
+from utils.rpc.skipped_orders import SkippedOrders
+from utils.runtime.retries import Backoff, keep_running, repeat
 
 # An order's state, and the code of its first reason or "".
 Outcome = tuple[str, str]
@@ -30,6 +32,11 @@ _RETRY_S_MAX: Final = 60.0
 
 def outcome_of(record: OrderRecord) -> Outcome:
     return record.state.value, record.reasons[0].code if record.reasons else ""
+
+
+def _outcomes_of(records: Sequence[OrderRecord]) -> list[Outcome]:
+    """The counts are no part of the replicated state, so they may skip an order even while an entry is applied."""
+    return SkippedOrders(ORDER_QUEUE).map(outcome_of, records, tuple)
 
 
 class CountingMachine(WakingMachine):
@@ -79,12 +86,12 @@ class CountingMachine(WakingMachine):
                 await self._recount(node.status.last_applied + self._machine.skipped, store)
 
         backoff = Backoff(first_s=_RETRY_S_FIRST, longest_s=_RETRY_S_MAX)
-        await repeat("count the earlier orders", step, every_s=0, survives=STORE_ERRORS, backoff=backoff)
+        await keep_running(repeat, "count the earlier orders", step, every_s=0, survives=STORE_ERRORS, backoff=backoff)
 
     async def _recount(self, last_applied: int, store: RecordStore | None) -> None:
         unrecorded = self._machine.first_unrecorded(self._machine.unrecorded_count)
         # Commands that are applied during the query add to these counts.
-        counts = self._counts = Counter(map(outcome_of, unrecorded))
+        counts = self._counts = Counter(_outcomes_of(unrecorded))
         if store is not None:
             try:
                 counts.update(await store.outcomes(last_applied, [record.order_id for record in unrecorded]))
@@ -96,4 +103,4 @@ class CountingMachine(WakingMachine):
     def _count(self, records: Sequence[OrderRecord]) -> None:
         if not self._counts and not self._is_partial and self._is_leading():
             self.first_at = time.time()
-        self._counts.update(map(outcome_of, records))
+        self._counts.update(_outcomes_of(records))

@@ -26,7 +26,7 @@ from utils.pb import fulfilment_pb2 as utils_dot_pb_dot_fulfilment__pb2
 from utils.pb import order_queue_pb2 as utils_dot_pb_dot_order__queue__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x16utils/pb/archive.proto\x12\x0c\x62ookstore.v1\x1a\x19utils/pb/fulfilment.proto\x1a\x1autils/pb/order_queue.proto\":\n\x13\x43heckArchiveRequest\x12\x10\n\x08thorough\x18\x01 \x01(\x08\x12\x11\n\torder_ids\x18\x02 \x03(\t\"\x8e\x02\n\x14\x43heckArchiveResponse\x12\x16\n\x0erecorded_up_to\x18\x01 \x01(\x04\x12\x0f\n\x07missing\x18\x02 \x01(\x04\x12\x13\n\x0bunprotected\x18\x03 \x01(\x04\x12\x16\n\x0elast_backup_ms\x18\x04 \x01(\x04\x12\x0f\n\x07is_live\x18\x05 \x01(\x08\x12\x13\n\x0b\x65victed_ids\x18\x06 \x03(\t\x12\x14\n\x0coutdated_ids\x18\x07 \x03(\t\x12\x17\n\x0f\x62\x61\x63kup_location\x18\x08 \x01(\t\x12\x16\n\x0e\x62\x61\x63kup_problem\x18\t \x01(\t\x12\x19\n\x11has_accepted_loss\x18\n \x01(\x08\x12\x18\n\x10\x63losed_before_ms\x18\x0b \x01(\x04\"?\n\x13RecordBackupRequest\x12\x16\n\x0erecorded_up_to\x18\x01 \x01(\x04\x12\x10\n\x08location\x18\x02 \x01(\t\"\x16\n\x14RecordBackupResponse\"*\n\x17SetBackupProblemRequest\x12\x0f\n\x07problem\x18\x01 \x01(\t\"\x1a\n\x18SetBackupProblemResponse\"#\n\x11\x41\x63\x63\x65ptLossRequest\x12\x0e\n\x06orders\x18\x01 \x01(\x04\"\x14\n\x12\x41\x63\x63\x65ptLossResponse\"c\n\x14ListOutcomesResponse\x12)\n\x06orders\x18\x01 \x03(\x0b\x32\x19.bookstore.v1.OrderRecord\x12\x0c\n\x04next\x18\x02 \x01(\x04\x12\x12\n\nis_partial\x18\x03 \x01(\x08\x32\xc7\x03\n\x0e\x41rchiveService\x12U\n\x0c\x43heckArchive\x12!.bookstore.v1.CheckArchiveRequest\x1a\".bookstore.v1.CheckArchiveResponse\x12U\n\x0cRecordBackup\x12!.bookstore.v1.RecordBackupRequest\x1a\".bookstore.v1.RecordBackupResponse\x12\x61\n\x10SetBackupProblem\x12%.bookstore.v1.SetBackupProblemRequest\x1a&.bookstore.v1.SetBackupProblemResponse\x12O\n\nAcceptLoss\x12\x1f.bookstore.v1.AcceptLossRequest\x1a .bookstore.v1.AcceptLossResponse\x12S\n\x0cListOutcomes\x12\x1f.bookstore.v1.ListOrdersRequest\x1a\".bookstore.v1.ListOutcomesResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x16utils/pb/archive.proto\x12\x0c\x62ookstore.v1\x1a\x19utils/pb/fulfilment.proto\x1a\x1autils/pb/order_queue.proto\":\n\x13\x43heckArchiveRequest\x12\x10\n\x08thorough\x18\x01 \x01(\x08\x12\x11\n\torder_ids\x18\x02 \x03(\t\"\xa2\x02\n\x14\x43heckArchiveResponse\x12\x16\n\x0erecorded_up_to\x18\x01 \x01(\x04\x12\x0f\n\x07missing\x18\x02 \x01(\x04\x12\x13\n\x0bunprotected\x18\x03 \x01(\x04\x12\x16\n\x0elast_backup_ms\x18\x04 \x01(\x04\x12\x0f\n\x07is_live\x18\x05 \x01(\x08\x12\x13\n\x0b\x65victed_ids\x18\x06 \x03(\t\x12\x14\n\x0coutdated_ids\x18\x07 \x03(\t\x12\x17\n\x0f\x62\x61\x63kup_location\x18\x08 \x01(\t\x12\x16\n\x0e\x62\x61\x63kup_problem\x18\t \x01(\t\x12\x19\n\x11has_accepted_loss\x18\n \x01(\x08\x12\x18\n\x10\x63losed_before_ms\x18\x0b \x01(\x04\x12\x12\n\nexcept_ids\x18\x0c \x03(\t\"S\n\x13RecordBackupRequest\x12\x16\n\x0erecorded_up_to\x18\x01 \x01(\x04\x12\x10\n\x08location\x18\x02 \x01(\t\x12\x12\n\nexcept_ids\x18\x03 \x03(\t\"\x16\n\x14RecordBackupResponse\"*\n\x17SetBackupProblemRequest\x12\x0f\n\x07problem\x18\x01 \x01(\t\"\x1a\n\x18SetBackupProblemResponse\"#\n\x11\x41\x63\x63\x65ptLossRequest\x12\x0e\n\x06orders\x18\x01 \x01(\x04\"\x14\n\x12\x41\x63\x63\x65ptLossResponse\"c\n\x14ListOutcomesResponse\x12)\n\x06orders\x18\x01 \x03(\x0b\x32\x19.bookstore.v1.OrderRecord\x12\x0c\n\x04next\x18\x02 \x01(\x04\x12\x12\n\nis_partial\x18\x03 \x01(\x08\x32\xc7\x03\n\x0e\x41rchiveService\x12U\n\x0c\x43heckArchive\x12!.bookstore.v1.CheckArchiveRequest\x1a\".bookstore.v1.CheckArchiveResponse\x12U\n\x0cRecordBackup\x12!.bookstore.v1.RecordBackupRequest\x1a\".bookstore.v1.RecordBackupResponse\x12\x61\n\x10SetBackupProblem\x12%.bookstore.v1.SetBackupProblemRequest\x1a&.bookstore.v1.SetBackupProblemResponse\x12O\n\nAcceptLoss\x12\x1f.bookstore.v1.AcceptLossRequest\x1a .bookstore.v1.AcceptLossResponse\x12S\n\x0cListOutcomes\x12\x1f.bookstore.v1.ListOrdersRequest\x1a\".bookstore.v1.ListOutcomesResponseb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -36,21 +36,21 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_CHECKARCHIVEREQUEST']._serialized_start=95
   _globals['_CHECKARCHIVEREQUEST']._serialized_end=153
   _globals['_CHECKARCHIVERESPONSE']._serialized_start=156
-  _globals['_CHECKARCHIVERESPONSE']._serialized_end=426
-  _globals['_RECORDBACKUPREQUEST']._serialized_start=428
-  _globals['_RECORDBACKUPREQUEST']._serialized_end=491
-  _globals['_RECORDBACKUPRESPONSE']._serialized_start=493
-  _globals['_RECORDBACKUPRESPONSE']._serialized_end=515
-  _globals['_SETBACKUPPROBLEMREQUEST']._serialized_start=517
-  _globals['_SETBACKUPPROBLEMREQUEST']._serialized_end=559
-  _globals['_SETBACKUPPROBLEMRESPONSE']._serialized_start=561
-  _globals['_SETBACKUPPROBLEMRESPONSE']._serialized_end=587
-  _globals['_ACCEPTLOSSREQUEST']._serialized_start=589
-  _globals['_ACCEPTLOSSREQUEST']._serialized_end=624
-  _globals['_ACCEPTLOSSRESPONSE']._serialized_start=626
-  _globals['_ACCEPTLOSSRESPONSE']._serialized_end=646
-  _globals['_LISTOUTCOMESRESPONSE']._serialized_start=648
-  _globals['_LISTOUTCOMESRESPONSE']._serialized_end=747
-  _globals['_ARCHIVESERVICE']._serialized_start=750
-  _globals['_ARCHIVESERVICE']._serialized_end=1205
+  _globals['_CHECKARCHIVERESPONSE']._serialized_end=446
+  _globals['_RECORDBACKUPREQUEST']._serialized_start=448
+  _globals['_RECORDBACKUPREQUEST']._serialized_end=531
+  _globals['_RECORDBACKUPRESPONSE']._serialized_start=533
+  _globals['_RECORDBACKUPRESPONSE']._serialized_end=555
+  _globals['_SETBACKUPPROBLEMREQUEST']._serialized_start=557
+  _globals['_SETBACKUPPROBLEMREQUEST']._serialized_end=599
+  _globals['_SETBACKUPPROBLEMRESPONSE']._serialized_start=601
+  _globals['_SETBACKUPPROBLEMRESPONSE']._serialized_end=627
+  _globals['_ACCEPTLOSSREQUEST']._serialized_start=629
+  _globals['_ACCEPTLOSSREQUEST']._serialized_end=664
+  _globals['_ACCEPTLOSSRESPONSE']._serialized_start=666
+  _globals['_ACCEPTLOSSRESPONSE']._serialized_end=686
+  _globals['_LISTOUTCOMESRESPONSE']._serialized_start=688
+  _globals['_LISTOUTCOMESRESPONSE']._serialized_end=787
+  _globals['_ARCHIVESERVICE']._serialized_start=790
+  _globals['_ARCHIVESERVICE']._serialized_end=1245
 # @@protoc_insertion_point(module_scope)

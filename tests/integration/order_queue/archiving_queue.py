@@ -1,10 +1,12 @@
 """A queue that moves its completed orders to the archive."""
 
+from collections.abc import Sequence
 from typing import Any
 
 from bookstore.shop.extensions.order_queue.archive_servicer import ShopArchiveServicer
 from bookstore.shop.extensions.order_queue.replica import ShopReplica
 from bookstore.shop.extensions.order_queue.rows import SHOP_ROWS
+from order_queue.queue_commands import Evict
 from order_queue.records.archive_keeper import ArchiveKeeper
 from order_queue.records.archive_store import ArchiveStore
 from tests.support.order_queue import words
@@ -36,14 +38,14 @@ class Queue(Harness):
         self.commit(words.mark_recorded(self.consensus.status.last_applied))
 
     async def evict_all(self, *, is_forced: bool = False) -> None:
-        index = await self.keeper.clear_for_eviction(self.consensus.status.last_applied, 100, is_forced=is_forced)
-        self.commit(words.evict(index))
+        cleared = await self.keeper.clear_for_eviction(self.consensus.status.last_applied, 100, is_forced=is_forced)
+        self.commit(Evict(cleared.up_to_index, 100, cleared.except_ids))
 
     async def status(self, *, thorough: bool = False) -> CheckArchiveResponse:
         return await self.service.CheckArchive(CheckArchiveRequest(thorough=thorough), Context())
 
-    async def back_up(self, recorded_up_to: int, location: str = "") -> None:
-        request = RecordBackupRequest(recorded_up_to=recorded_up_to, location=location)
+    async def back_up(self, recorded_up_to: int, location: str = "", except_ids: Sequence[str] = ()) -> None:
+        request = RecordBackupRequest(recorded_up_to=recorded_up_to, location=location, except_ids=except_ids)
         await self.service.RecordBackup(request, Context())
 
     async def fail_backup(self, problem: str) -> None:

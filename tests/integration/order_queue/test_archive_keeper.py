@@ -53,9 +53,9 @@ async def test_a_loss_during_a_check_raises_no_alarm_if_the_queue_still_has_the_
     await queue.sell(1, 2)
     count_completed = queue.store.count_completed
 
-    async def count_after_a_loss(up_to_index: int) -> int:
+    async def count_after_a_loss(*arguments) -> int:
         queue.sql("TRUNCATE order_records")
-        return await count_completed(up_to_index)
+        return await count_completed(*arguments)
 
     with capture_logs() as logs:
         with mock.patch.object(queue.store, "count_completed", count_after_a_loss), pytest.raises(Unavailable):

@@ -356,6 +356,8 @@ QUEUE_COMMANDS: Final[dict[str, LoggedCommand]] = {
         _ADJUSTED.order_id, money.FinishRefund("REF-2", _HISTORY), 1_767_228_100_000
     ),
     "ChangeOrder: EraseAll": queue.ChangeOrder(_FIRST, personal_data.EraseAll(), 1_767_228_150_000, "ada"),
+    "MarkRecorded with exceptions": queue_commands.MarkRecorded(100_100, (_THIRD, _COUNTER_SALE.order_id)),
+    "Forget with exceptions": queue_commands.Evict(100_100, 1, (_THIRD, _COUNTER_SALE.order_id)),
 }
 
 _ATTEMPTS = tuple(Attempt(order_id, 3, 1) for order_id in (_FIRST, _SECOND, _THIRD))

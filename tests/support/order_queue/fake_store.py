@@ -19,6 +19,8 @@ class FakeStore(RecordStore):
     def __init__(self) -> None:
         self.batches: list[list[str]] = []
         self.failures: list[Exception] = []
+        # A write raises this error if it includes the order with this id.
+        self.bugs: dict[str, Exception] = {}
         self.closed = 0
         # The fake's `recorded_before` method returns this value.
         self.old_up_to = 0
@@ -28,6 +30,9 @@ class FakeStore(RecordStore):
         self.tried.set()
         if self.failures:
             raise self.failures.pop(0)
+        for record in records:
+            if record.order_id in self.bugs:
+                raise self.bugs[record.order_id]
         self.batches.append([record.order_id for record in records])
 
     async def recorded_before(self, age_s: float) -> int:

@@ -4,14 +4,17 @@ These tests use a fake store. The tests in tests/integration/order_queue use a r
 """
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from unittest import mock
 
 import psycopg
 import pytest
 import structlog
 
 from bookstore.shop.rules.record.shop_record import ShopRecord
+from order_queue.log_format import EXCEPTIONS_SINCE
 from order_queue.queue_commands import Bounds
+from order_queue.records import watermark
 from order_queue.records.recorder import BATCH_MAX, EVICT_BATCH_MAX
 from tests.support.order_queue import words
 from tests.support.order_queue.fake_store import FakeStore, recording
@@ -92,14 +95,78 @@ async def test_nothing_is_marked_until_postgresql_recovers(failure: Exception) -
     assert [entry["log_level"] for entry in logs] == ["warning", "info"]
 
 
-async def test_an_order_that_postgresql_rejects_is_reported_until_it_is_written() -> None:
+@pytest.fixture
+def _quiet() -> Iterator[None]:
+    """Without a service's configuration, structlog takes seconds to draw a traceback."""
+    with structlog.testing.capture_logs():
+        yield
+
+
+def _queue_at(level: int) -> Harness:
+    queue = Harness()
+    queue.consensus.apply(queue.machine.activation(level))
+    return queue
+
+
+@pytest.mark.usefixtures("_quiet")
+@pytest.mark.parametrize(
+    ("bug", "cause"),
+    [(KeyError("a name"), "raised KeyError"), (psycopg.errors.UntranslatableCharacter("a name"), "SQLSTATE 22P05")],
+)
+async def test_the_others_are_recorded_and_evicted_while_one_order_fails(bug: Exception, cause: str) -> None:
+    queue, store = _queue_at(EXCEPTIONS_SINCE), FakeStore()
+    stuck = words.order_id(1)
+    store.bugs[stuck] = bug
+    bounds = Bounds(pending_max=9, unrecorded_max=5)
+    async with recording(queue, store, remembered_max=1) as recorder:
+        for first in range(0, 20, 4):
+            queue.commit(*(words.rejection(number, bounds=bounds) for number in range(first, first + 4)))
+            await eventually_async(lambda: queue.machine.completed_ids() == [stuck], "the others are evicted")
+        assert (queue.machine.completed_count, queue.machine.unrecorded_ids()) == (20, [stuck])
+        assert len(store.order_ids) == 19
+        assert f"order {queue.machine.record(stuck).number} " in recorder.problem()
+        assert cause in recorder.problem()
+        assert "a name" not in recorder.problem()
+        store.bugs.clear()
+        await eventually_async(lambda: not queue.machine.unrecorded_count, "it is retried without a new order")
+        assert (store.order_ids[-1], recorder.problem()) == (stuck, "")
+
+
+@pytest.mark.usefixtures("_quiet")
+async def test_during_an_upgrade_the_orders_behind_a_failing_one_are_written_once_and_marked_later() -> None:
+    queue, store = _queue_at(EXCEPTIONS_SINCE - 1), FakeStore()
+    store.bugs[words.order_id(1)] = KeyError()
+    queue.commit(*(words.rejection(number) for number in range(BATCH_MAX + 9)))
+    async with recording(queue, store, remembered_max=0) as recorder:
+        await eventually_async(lambda: len(store.order_ids) == BATCH_MAX + 8, "the others are written")
+        assert queue.machine.unrecorded_count == queue.machine.remembered_count == BATCH_MAX + 8
+        assert queue.machine.active_level == EXCEPTIONS_SINCE - 1
+        assert "upgrade finish" in recorder.problem()
+        queue.consensus.apply(queue.machine.activation(EXCEPTIONS_SINCE))
+        await eventually_async(lambda: queue.machine.remembered_count == 1, "the others are evicted")
+    assert len(store.order_ids) == BATCH_MAX + 8
+
+
+@pytest.mark.usefixtures("_quiet")
+async def test_a_full_list_of_exceptions_marks_no_failing_order(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(watermark, "EXCEPTIONS_MAX", 2)
+    queue, store = _queue_at(EXCEPTIONS_SINCE), FakeStore()
+    store.bugs = {words.order_id(number): KeyError() for number in (1, 3, 5)}
+    queue.commit(*(words.rejection(number) for number in range(7)))
+    async with recording(queue, store, remembered_max=0):
+        await eventually_async(lambda: queue.machine.remembered_count == 4, "some are evicted")
+        assert list(map(words.number_of, queue.machine.unrecorded_ids())) == [1, 3, 5, 6]
+
+
+@pytest.mark.usefixtures("_quiet")
+async def test_the_recorder_survives_a_bug_that_belongs_to_no_order() -> None:
     queue, store = Harness(), FakeStore()
+    store.recorded_before = mock.AsyncMock(side_effect=[KeyError(), 0])
     queue.commit(words.rejection(1))
-    store.failures = [psycopg.errors.UntranslatableCharacter("a row")] * 4
-    async with recording(queue, store) as recorder:
-        assert "SQLSTATE 22P05" in await eventually_async(recorder.problem, "`status` reports it")
-        await eventually_async(lambda: queue.machine.unrecorded_count == 0, "all orders are recorded")
-        assert recorder.problem() == ""
+    async with recording(queue, store):
+        await eventually_async(lambda: store.recorded_before.called, "the bug is met")
+        queue.commit(words.rejection(2))
+        await eventually_async(lambda: len(store.order_ids) == 2, "all orders are written")
 
 
 async def test_orders_that_were_written_but_not_marked_are_written_again() -> None:

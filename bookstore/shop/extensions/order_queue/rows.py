@@ -9,7 +9,7 @@ from psycopg.sql import SQL, Composable, Identifier
 from bookstore.shop.extensions.order_queue import record_search as search
 from bookstore.shop.rules.record.order_states import Transition
 from bookstore.shop.rules.record.shop_record import ShopRecord, as_shop_record
-from order_queue.records.rows import Row, RowFormat, as_bytea
+from order_queue.records.rows import Row, RowFormat
 from utils.domain.order_record import OrderRecord
 
 # Each of these columns holds the log index of the change from which some search columns were derived.
@@ -40,7 +40,7 @@ class ShopRowFormat(RowFormat):
             **dict.fromkeys(_MARKERS, record.changed_index),
             "refund": None if record.refund is None else asdict(record.refund),
             "ready": record.ready and asdict(record.ready),
-            "note": as_bytea(record.note) if record.note else None,
+            "note": record.note or None,
             "sent": asdict(record.sent) if record.sent is not None and record.is_sent else None,
         }
 

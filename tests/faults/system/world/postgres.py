@@ -67,8 +67,8 @@ class Tables:
     def changed_indexes(self, order_ids: Sequence[str]) -> dict[str, int]:
         return {order_id: _last_index(self.records[order_id]) for order_id in order_ids if order_id in self.records}
 
-    def count_completed(self, up_to_index: int) -> int:
-        return sum(record.ended_index <= up_to_index for record in self.records.values())
+    def count_completed(self, up_to_index: int, excluding: Sequence[str] = ()) -> int:
+        return sum(it.ended_index <= up_to_index and it.order_id not in excluding for it in self.records.values())
 
     def prepare_last_backup(self) -> None:
         """The model needs no schema."""
