@@ -9,11 +9,13 @@ from pathlib import Path
 from db_node import measures
 from db_node.book_index import BookIndexServicer
 from db_node.config import DatabaseConfig
-from db_node.database_machine import COMMAND, DatabaseMachine, Seed, encode
+from db_node.database_machine import COMMAND, DatabaseMachine, encode
 from db_node.decision_servicer import DecisionLogServicer
 from db_node.freshness import Freshness
 from db_node.replicated_participant import ReplicatedParticipant
+from db_node.sample_stock import first_delivery
 from db_node.servicer import DatabaseServicer
+from db_node.values import Refusal
 from db_node.witness import DatabaseWitness
 from utils.catalogue import CatalogueBook
 from utils.clocks.history import DATABASE
@@ -150,11 +152,17 @@ async def seed(node: Consensus, machine: DatabaseMachine, books: Sequence[Catalo
             await node.changed()
             continue
         try:
-            await node.propose(encode(Seed(missing)), timeout_s=SEED_TIMEOUT_S)
-            log.info("the catalogue was seeded", keys=len(missing), term=node.status.term)
+            result = await node.propose(encode(first_delivery(missing)), timeout_s=SEED_TIMEOUT_S)
         except HaltedError:
             # The queue reports the cause.
             await asyncio.sleep(_HALTED_PAUSE_S)
         except RaftError as error:
             log.warning("the catalogue could not be seeded yet", error=str(error))
             await asyncio.sleep(SEED_PAUSE_S)
+        else:
+            if not isinstance(result, Refusal):
+                log.info("the catalogue was seeded", keys=len(missing), term=node.status.term)
+            elif _unseeded(machine, books) == missing:
+                # Nobody else has written one of these keys meanwhile, so another try would be refused too.
+                log.warning("the catalogue could not be seeded", error=result.message)
+                return

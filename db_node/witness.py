@@ -9,6 +9,7 @@ from db_node.database_machine import Command, DatabaseMachine, OrderedCopies, Pr
 from db_node.json_values import accepted_losses_in, is_identity, is_live_identity
 from db_node.keyspace import KEYS_MAX
 from db_node.remembered_requests import RequestId
+from db_node.sample_stock import first_delivery
 from db_node.values import LoggedOperation, Refusal
 from utils.cluster.witnesses import WITNESS_TIMEOUT_S
 from utils.db_client.keys import IDENTITY_KEY
@@ -82,7 +83,11 @@ class DatabaseWitness(witness_pb2_grpc.WitnessServiceServicer):
             raise FailedPrecondition("the shop's identity has changed meanwhile")
         # A database with any key serves reads, so the sample books come first.
         if unseeded := self._unseeded():
-            await self._propose(Seed(unseeded))
+            # After a loss, the earlier orders have not taken their copies from this stock, so it gets no history.
+            is_after_loss = DB_NODE in accepted_losses_in(request.identity)
+            seeded = await self._propose(Seed(unseeded) if is_after_loss else first_delivery(unseeded))
+            if isinstance(seeded, Refusal) and self._unseeded():
+                raise FailedPrecondition(seeded.message)
         # The executors repeat a commit until the database has its vote. The owner counts the stock anyway.
         votes = [
             OrderedCopies(attempt_from_proto(it.attempt), it.position, {})
