@@ -19,9 +19,10 @@ from bookstore.cli import warnings
 from bookstore.cli.nodes import Commands, add_described, addressed_nodes, error_text
 from bookstore.connection import ClusterConnection
 from bookstore.errors import ShopError
-from bookstore.operation import order_archive, replicas, witnesses
+from bookstore.operation import executor_setups, order_archive, replicas, witnesses
 from bookstore.operation.clusters import FormatCommand
 from utils.cluster.witnesses import ACCEPTABLE
+from utils.extensions import SHOP_IS_MISSING
 
 MISMATCH: Final = 1
 _INCOMPLETE: Final = 2
@@ -63,6 +64,7 @@ def _run(data_directory: Path, arguments: argparse.Namespace) -> None:
             return
         with giving_up():
             compared = check_clusters(connection, data_directory)
+    print(f"Not checked: the orders, the payments, the reservations and the stock, because {SHOP_IS_MISSING}.")
     print(f"Replicas that were compared with their peers: {compared.replicas}. Mismatches: {len(compared.mismatches)}.")
     if compared.mismatches:
         sys.exit(MISMATCH)
@@ -91,10 +93,13 @@ def accept_losses(connection: ClusterConnection, data_directory: Path, arguments
 def check_clusters(connection: ClusterConnection, data_directory: Path) -> replicas.ReplicaComparison:
     """Prints the advice, and how the replicas differ. Exits if the witnesses object. Raises ShopError."""
     _exit_if_stopped(connection, data_directory)
-    connection.run(warnings.print_advice, data_directory, warnings.cluster_addresses(data_directory))
-    compared = connection.run(replicas.compare, warnings.cluster_addresses(data_directory))
+    addresses = warnings.cluster_addresses(data_directory)
+    connection.run(warnings.print_advice, data_directory, addresses)
+    compared = connection.run(replicas.compare, addresses)
     for finding in (*compared.mismatches, *compared.notes):
         print(finding)
+    if participants := connection.run(executor_setups.added_participants, addresses.get("order_executor", ())):
+        print(f"Not checked: the data of the added participants ({', '.join(participants)}).")
     return compared
 
 

@@ -17,8 +17,6 @@ from utils.cluster.witnesses import POSTGRES
 from utils.domain.order_number import order_number
 from utils.pb.introspection_pb2 import GetCountersRequest, GetCountersResponse
 from utils.pb.introspection_pb2_grpc import IntrospectionServiceStub
-from utils.pb.order_executor_pb2 import GetExecutorStatusRequest, GetExecutorStatusResponse
-from utils.pb.order_executor_pb2_grpc import OrderExecutorServiceStub
 from utils.pb.order_queue_pb2 import GetOrderRequest, ListPendingOrdersRequest
 from utils.pb.order_queue_pb2_grpc import OrderQueueServiceStub
 from utils.pb.stuck_order_pb2 import ListWaitsRequest
@@ -192,10 +190,7 @@ async def _about_pending_orders(channel: StubChannel) -> list[Advice]:
 async def _about_executors(
     executors: Sequence[str], queue: StubChannel | None, credentials: Credentials | None
 ) -> list[Advice]:
-    async def ask(node: StubChannel) -> GetExecutorStatusResponse:
-        return await OrderExecutorServiceStub(node).GetExecutorStatus(GetExecutorStatusRequest(), timeout=TIMEOUT_S)
-
-    statuses = [it for it in await ask_each(executors, ask, credentials) if not isinstance(it, ServiceError)]
+    statuses = await executor_setups.read_statuses(executors, credentials)
     if not statuses:
         return []
     leader = max(statuses, key=lambda status: (status.epoch, status.is_leader))

@@ -1,10 +1,34 @@
-"""Names the executors that would execute an order differently from their peers."""
+"""Reads the executors' setups, and names the nodes that would execute an order differently from their peers."""
 
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
+from typing import Final
 
 from bookstore.operation.clusters import and_list
-from utils.pb.order_executor_pb2 import GetExecutorStatusResponse
+from utils.cluster.node_status import ask_each
+from utils.pb.order_executor_pb2 import GetExecutorStatusRequest, GetExecutorStatusResponse
+from utils.pb.order_executor_pb2_grpc import OrderExecutorServiceStub
+from utils.rpc.channel import StubChannel
+from utils.rpc.errors import ServiceError
+from utils.rpc.transport import Credentials
+
+_TIMEOUT_S: Final = 2.0
+
+
+async def read_statuses(
+    executors: Sequence[str], credentials: Credentials | None = None
+) -> list[GetExecutorStatusResponse]:
+    """Returns the status of each node that responds."""
+
+    async def ask(node: StubChannel) -> GetExecutorStatusResponse:
+        return await OrderExecutorServiceStub(node).GetExecutorStatus(GetExecutorStatusRequest(), timeout=_TIMEOUT_S)
+
+    return [it for it in await ask_each(executors, ask, credentials) if not isinstance(it, ServiceError)]
+
+
+async def added_participants(executors: Sequence[str]) -> list[str]:
+    """Returns the names that any executor has in PARTICIPANTS."""
+    return sorted({name for status in await read_statuses(executors) for name in status.setup.participants})
 
 
 def disagreements(statuses: Sequence[GetExecutorStatusResponse]) -> Iterator[str]:

@@ -129,7 +129,9 @@ def test_the_operator_takes_copies_and_cancels_a_stuck_order(system: RunningSyst
             assert f"Order {number} is cancelled" in output_of(data, "orders", "cancel", number)
         assert completed(http, order_id)["status"] == "Order Rejected"
     assert order_id in output_of(data, "cluster", "log", "order_queue", "--order", number)
-    assert "Mismatches: 0." in output_of(data, "audit")
+    audited = output_of(data, "audit")
+    assert "Mismatches: 0." in audited
+    assert "Not checked: the orders, the payments, the reservations and the stock" in audited
 
 
 def test_books_are_sold_through_the_api_while_all_leaders_are_down(system: RunningSystem) -> None:

@@ -10,7 +10,6 @@ from collections.abc import Iterator, Mapping
 import msgspec
 
 from bookstore.connection import TIMEOUT_S
-from bookstore.shop import storage
 from bookstore.shop.books.catalogue import list_books
 from bookstore.shop.books.levels import Level
 from bookstore.shop.connection import Shop
@@ -19,7 +18,6 @@ from bookstore.shop.rules.orders.copies import changing_copies, committed_copies
 from bookstore.shop.rules.record.shop_record import ShopRecord
 from utils.db_client import keys
 from utils.db_client.client import BookStock
-from utils.domain.lab_orders import is_lab_key
 
 
 class StockReport(msgspec.Struct, frozen=True):
@@ -101,12 +99,10 @@ class StockAudit:
         return f"Orders hold copies of “{title}” that a count did not find ({entry.missing:,})."
 
     def _unchecked(self, busy: int, excused: int) -> Iterator[str]:
-        # The samples and the lab's books never get a history by themselves, and stand on no shelf.
-        unrecorded = sum(key not in storage.samples() and not is_lab_key(key) for key in self._without_history)
         for count, what in (
             (busy, "with orders or changes in progress"),
             (excused, "that lost orders may have bought"),
-            (unrecorded, "that were ordered, but have no recorded movement yet"),
+            (len(self._without_history), "that were ordered, but have no recorded movement yet"),
         ):
             if count:
                 yield f"Not checked: the stock of books {what} ({count:,})."

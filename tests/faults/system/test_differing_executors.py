@@ -5,6 +5,7 @@ import contextlib
 
 import pytest
 
+from bookstore.operation.executor_setups import added_participants
 from order_executor import node as executor_node
 from order_executor.extension import Extension
 from tests.faults.system import faults
@@ -62,6 +63,7 @@ def test_an_executor_that_lacks_a_participant_approves_no_order_without_it(setup
         await restart_and_elect(shop, highest)
         assert await has_seat(shop, seats)
         assert f"PARTICIPANTS: {NAME} on {first} and {second}; none on {highest}." in await shop.status()
+        assert await added_participants(shop.addresses(EXECUTORS)) == [NAME]
 
     simulate(scenario, setup)
 

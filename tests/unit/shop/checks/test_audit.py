@@ -3,6 +3,7 @@
 import argparse
 import contextlib
 from collections.abc import Callable, Iterator
+from functools import partial
 from pathlib import Path
 from typing import Any
 from unittest.mock import AsyncMock
@@ -31,6 +32,8 @@ from bookstore.shop.rules.changes.money import FinishRefund
 from bookstore.shop.rules.record.bill import RefundState
 from bookstore.shop.shop_book import ShopBook
 from db_node.database_machine import Decide, OrderedCopies, Prepare, Restock
+from db_node.node import _unseeded, seed
+from db_node.witness import DatabaseWitness
 from order_queue.records.archive_store import LastBackup
 from tests.support.bookstore.local_database import LocalDatabase
 from tests.support.fake_stripe import FakeStripe
@@ -38,10 +41,12 @@ from tests.support.order_queue import words
 from tests.support.payment.local_payment import Stub
 from tests.support.wording import Containing
 from tests.unit.shop.checks.audited_books import Books, attempt
+from utils.catalogue import load_catalogue
+from utils.db_client.keys import stock_key
 from utils.domain.charge_audit import ChargeRule
 from utils.domain.order import BillTerms, PaymentMethod, PricedItem, Seller, Tender
 from utils.pb.archive_pb2 import CheckArchiveResponse
-from utils.pb.witness_pb2 import AcceptStoreLossResponse, Finding, Verdict
+from utils.pb.witness_pb2 import AcceptStoreLossResponse, Finding, SettleRequest, Verdict
 from utils.two_phase_commit.messages import Decision
 
 
@@ -397,12 +402,35 @@ def test_an_upgraded_shop_is_clean_before_and_after_a_books_first_movement(sales
         sales.database.seed(key)
     for number, key in enumerate(("Kelp", "Kelp", "Book A", "Lab Edition 3fa9"), 1):
         sales.sell(number, key)
-    note = Containing("Not checked", "no recorded movement", "(1)")
-    assert sales.findings() == (0, [], [note])
+    assert sales.findings() == (0, [], [Containing("Not checked", "no recorded movement", "(3)")])
     catalogue.change_stock(sales.books.shop, "Kelp", 1)
     sales.refund(1, "Kelp")
     sales.sell(5, "Kelp")
+    assert sales.findings() == (1, [], [Containing("Not checked", "no recorded movement", "(2)")])
+
+
+@pytest.mark.parametrize("seeder", ["the primary", "the witness"])
+def test_a_sample_book_is_checked_from_its_first_sale(sales: Sales, seeder: str) -> None:
+    database, shop = sales.database, sales.books.shop
+    (book, *_) = load_catalogue()
+    if seeder == "the primary":
+        shop.run(seed, database.consensus, database.machine, [book])
+    else:
+        witness = DatabaseWitness(database.consensus, database.machine, partial(_unseeded, database.machine, [book]))
+        shop.run(witness.Settle, SettleRequest(identity='{"version": 1}'), None)
+    sales.sell(1, book.title)
+    shop.run(shop.database.decrement_stock, book.title, 2, timeout_s=1)
+    shop.run(shop.database.write, stock_key(book.title), 50, timeout_s=1)
+    sales.sell(2, book.title)
+    sales.refund(1, book.title)
     assert sales.findings() == (1, [], [])
+
+    seven_copies = words.order_of(3, PricedItem(book.title, 7, 100))
+    sales.books.queue.commit(replace(words.enqueue(3), order=seven_copies, delivery=b"an address"))
+    sales.take(3, book.title)
+    sales.books.queue.commit(words.complete(words.approved(3)))
+    sales.books.capture(3, 700)
+    assert sales.findings() == (1, [Containing(book.title, "stock of 49", "leave 43")], [])
 
 
 def test_stock_in_flight_is_no_mismatch(sales: Sales, monkeypatch: pytest.MonkeyPatch) -> None:
