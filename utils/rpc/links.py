@@ -136,7 +136,8 @@ async def _is_steady(peer: Peer) -> bool:
 async def _works_on_a_second_try(peer: Peer) -> bool:
     """Replaces a silent connection first, because it may lead to a process that no longer exists.
 
-    A connection that is only slow stays. Raft's streams share it, and closing them would start an election.
+    A connection that is only slow stays, because a new one would be no faster. When every late connection was replaced,
+    elections were seen during audits on a busy machine. Their cause is unknown, since Raft has its own connections.
     """
     if not await responds(peer, _SILENCE_S):
         peer.reconnect()

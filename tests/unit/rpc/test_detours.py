@@ -197,7 +197,7 @@ async def test_status_names_a_link_that_no_call_needs_yet(
 async def test_status_replaces_a_late_connection_only_if_it_is_silent(
     network: MemoryNetwork, delay_s: float, is_kept: bool
 ) -> None:
-    """Closing the connection would also close Raft's streams, and start an election."""
+    """A new connection would be no faster, and would add to the load of a busy machine."""
     channel = Channel("db2", Host("db1"))
     network.stack.push_async_callback(channel.close)
     connection = channel.peer.connection()
