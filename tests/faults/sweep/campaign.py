@@ -30,9 +30,7 @@ class _Outcome(NamedTuple):
 
 
 def sample(cases: Sequence[Case], count: int, seed: int) -> list[Case]:
-    """Each case has its own rank, so a new function rarely changes the sample."""
-    ranked = sorted(cases, key=lambda case: random.Random(f"{seed} {case.name}").random())
-    return [case for case in ranked if not is_excused(case.name)][:count]
+    return [case for case in _shuffled(cases, seed) if not is_excused(case.name)][:count]
 
 
 def failures_in(results: Path) -> list[Case]:
@@ -51,7 +49,8 @@ def run_all(cases: Sequence[Case], workers: int | None, results: Path | None, *,
     outcomes: list[_Outcome] = []
     shown_at_s = time.monotonic()
     with results.open("w", encoding="utf-8") if results else contextlib.nullcontext() as file:
-        for outcome in _outcomes(cases, workers):
+        # The first results are then a fair sample of the rest.
+        for outcome in _outcomes(_shuffled(cases, seed=0), workers):
             outcomes.append(outcome)
             verdict, name, findings = _verdict(outcome), outcome.case.name, _findings(outcome)
             if file:
@@ -66,6 +65,11 @@ def run_all(cases: Sequence[Case], workers: int | None, results: Path | None, *,
         for output in filter(None, (file, sys.stdout)):
             print(*summary, sep="\n", file=output)
     return not stale and _FAILED not in map(_verdict, outcomes)
+
+
+def _shuffled(cases: Sequence[Case], seed: int) -> list[Case]:
+    """Each case has its own rank, so a new function rarely changes a sample."""
+    return sorted(cases, key=lambda case: random.Random(f"{seed} {case.name}").random())
 
 
 def _verdict(outcome: _Outcome) -> str:

@@ -136,12 +136,15 @@ class Life:
                 return
 
     async def _await_status(self) -> None:
-        """Check 2: `status` names the order. If the customer has ordered nothing, it must only report the bug."""
+        """Check 2: `status` names the order. After a request that has changed nothing, it must only report the bug."""
         why = self._why
+        is_refund_refused = self._order.is_refunded and await self._succeeds(self._check_refund_not_stored())
         for pause_s in _STATUS_PAUSES_S:
             await self._succeeds(asyncio.sleep(pause_s), pause_s + _STEP_S)
             status = await self._shop.status()
             if self._order.order_id in status or (self._position and order_number(self._position) in status):
+                return
+            if is_refund_refused and "raised" in status:
                 return
             if not self._position and "raised" in status:
                 self._vague_status = status
@@ -196,6 +199,9 @@ class Life:
 
     async def _check_not_stored(self) -> None:
         assert not await self._customers.is_stored(self._order), "the order is stored"
+
+    async def _check_refund_not_stored(self) -> None:
+        assert not (await self._customers.look_up(self._order)).HasField("refund"), "the refund is stored"
 
     async def _check_completed(self) -> None:
         """Raises AssertionError unless the order is completed, refunded if it should be, recorded and listed."""

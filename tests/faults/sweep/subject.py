@@ -44,12 +44,13 @@ class Subject:
         """Whether the call that is about to return this result runs in a service, and for this order.
 
         The innermost call whose arguments name one order, outside a collection, decides. If there is none, the call
-        itself must name the order, as a batch or a snapshot does, or it must be for the order's own book.
+        itself must get the order in a batch, return it or a snapshot of it, or be for the order's own book.
         """
         if current_process().name in (self._shop.terminal.name, self._shop.orchestrator.name):
             return False
         arguments = _arguments(frame)
-        is_named = self.order.order_id in self._order_ids(list(_texts([*arguments, result], in_collections=True)))
+        own_texts = [*_texts(arguments, in_collections=True), *_texts([result], in_collections=False)]
+        is_named = self.order.order_id in self._order_ids(own_texts)
         # A function that gets no data, such as a clock or a store's size, cannot tell one order from another.
         if not is_named and not any(map(_is_data, arguments)):
             return False
