@@ -4,13 +4,22 @@ import ast
 import dis
 import functools
 import inspect
+import re
 import sys
 from collections import defaultdict
 from pathlib import Path
 from types import CodeType, FrameType
+from typing import Final, NamedTuple
 
 from tests.faults.sweep.bugs import Function, Kind
 from tests.faults.sweep.subject import Subject, is_swept
+
+_CACHE: Final = re.compile(r"\b(lru_)?cache\b")
+
+
+class _Signature(NamedTuple):
+    allows_none: bool
+    is_cached: bool
 
 
 class Trace:
@@ -28,10 +37,10 @@ class Trace:
         if "<" in Function.name_of(code) or not _has_result(frame, result):
             return
         function = Function(frame.f_globals["__name__"], Function.name_of(code))
-        annotation = _return_annotation(function.module, code)
-        if annotation is None:
+        signature = _signature(function.module, code)
+        if signature is None:
             return
-        kinds = _kinds(result, annotation)
+        kinds = _kinds(result, signature)
         if not kinds <= self.kinds.get(function, set()) and self.subject.is_concerned(frame, result):
             self.kinds[function] |= kinds
 
@@ -44,27 +53,31 @@ def _has_result(frame: FrameType, result: object) -> bool:
     return dis.opname[code.co_code[frame.f_lasti]].startswith("RETURN_")
 
 
-def _kinds(result: object, annotation: str) -> set[Kind]:
-    """Leaves out the bugs that would be none."""
-    if result is None:
+def _kinds(result: object, signature: _Signature) -> set[Kind]:
+    """Leaves out the bugs that would be none, and those that a cache would pass on to other orders."""
+    if result is None or signature.is_cached:
         return {Kind.RAISE}
-    if result is False or "None" in annotation.split(" | "):
+    if result is False or signature.allows_none:
         return {Kind.RAISE, Kind.WRONG_TYPE}
     return {Kind.RAISE, Kind.WRONG_TYPE, Kind.FALSE if result is True else Kind.NONE}
 
 
-def _return_annotation(module: str, code: CodeType) -> str | None:
+def _signature(module: str, code: CodeType) -> _Signature | None:
     """Returns None for code without a definition in the module, such as the generated methods of a dataclass."""
     path = sys.modules[module].__file__
-    return _return_annotations(path).get(code.co_firstlineno) if code.co_filename == path else None
+    return _signatures(path).get(code.co_firstlineno) if code.co_filename == path else None
 
 
 @functools.cache
-def _return_annotations(path: str) -> dict[int, str]:
+def _signatures(path: str) -> dict[int, _Signature]:
     """The keys are the first lines of the file's functions."""
-    annotations = {}
+    signatures = {}
     for node in ast.walk(ast.parse(Path(path).read_text(encoding="utf-8"))):
         if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef):
             first_line = min(part.lineno for part in (node, *node.decorator_list))
-            annotations[first_line] = ast.unparse(node.returns).strip("'") if node.returns else ""
-    return annotations
+            annotation = ast.unparse(node.returns).strip("'") if node.returns else ""
+            signatures[first_line] = _Signature(
+                allows_none="None" in annotation.split(" | "),
+                is_cached=any(_CACHE.search(ast.unparse(decorator)) for decorator in node.decorator_list),
+            )
+    return signatures
