@@ -2,7 +2,8 @@
 
 import contextlib
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
+from functools import partial
 from typing import Any
 
 from order_queue.claims import Claims
@@ -20,6 +21,7 @@ from utils.raft.errors import NotLeaderError
 from utils.raft.io.service_errors import raft_errors
 from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import NotFound, ResourceExhausted, ServiceError, Unavailable
+from utils.rpc.skipped_orders import SkippedOrders
 from utils.runtime.delays import grown_s
 from utils.storage.postgres import Outage
 from utils.wire.order_records import record_to_proto
@@ -123,6 +125,12 @@ class QueueReplica:
     def message_of(self, record: OrderRecord, *, with_delivery: bool = False) -> order_queue_pb2.OrderRecord:
         """Returns the record as callers get it, with its texts decrypted."""
         return record_to_proto(self.texts.open_record(record), with_delivery=with_delivery)
+
+    def messages_of(
+        self, records: Iterable[OrderRecord], skipped: SkippedOrders, *, with_delivery: bool = False
+    ) -> list[order_queue_pb2.OrderRecord]:
+        """Adds an order that meets a bug to `skipped`."""
+        return skipped.map(partial(self.message_of, with_delivery=with_delivery), records, order_queue_pb2.OrderRecord)
 
     async def read_archived(self, order_id: str) -> OrderRecord:
         """Reads an evicted order's record from PostgreSQL. Raises Unavailable."""

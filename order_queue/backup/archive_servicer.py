@@ -6,9 +6,11 @@ from order_queue import validation
 from order_queue.records.watermark import Watermark
 from order_queue.replica import QueueReplica
 from utils.domain.order_record import OrderRecord
+from utils.identity.permissions import ORDER_QUEUE
 from utils.pb import archive_pb2 as pb, archive_pb2_grpc, fulfilment_pb2
 from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import InvalidArgument
+from utils.rpc.skipped_orders import SkippedOrders
 
 # A text has room for the longest path, twice.
 _TEXT_CHARS_MAX: Final = 10_000
@@ -86,7 +88,10 @@ class ArchiveServicer(archive_pb2_grpc.ArchiveServiceServicer):
                 await self._replica.keeper.check()
             is_partial = self._replica.keeper.missing > 0
         records, next_after = await self._page(request.after)
-        orders = [self._replica.message_of(record) for record in records]
+        skipped = SkippedOrders(ORDER_QUEUE)
+        orders = self._replica.messages_of(records, skipped)
+        # Payment would rebuild its journal without that order's money.
+        skipped.require_none()
         return pb.ListOutcomesResponse(orders=orders, next=next_after, is_partial=is_partial)
 
     async def _page(self, after: int) -> tuple[list[OrderRecord], int]:

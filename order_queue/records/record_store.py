@@ -7,12 +7,16 @@ from typing import Any, Final
 
 import psycopg
 from psycopg.rows import dict_row
+from psycopg.types.json import Json
 
 from order_queue.records.record_schema import COMPONENT, STEPS
-from order_queue.records.rows import RowFormat
+from order_queue.records.rows import Row, RowFormat
 from utils.domain.order_record import OrderRecord
+from utils.identity.permissions import ORDER_QUEUE
 from utils.observe.logging import get_logger
+from utils.rpc.skipped_orders import SkippedOrders, of_type
 from utils.storage import postgres
+from utils.storage.formats import ForeignFormatError
 from utils.storage.postgres_pool import Pool
 from utils.storage.schema import migrate
 
@@ -68,12 +72,12 @@ class RecordStore:
 
     async def read(self, order_id: str) -> OrderRecord | None:
         rows = await self._read("SELECT * FROM order_records WHERE order_id = %s", (order_id,))
-        return self._rows.record_of(rows[0]) if rows else None
+        return self._record_of(rows[0]) if rows else None
 
     async def page(self, after_position: int, count: int) -> list[OrderRecord]:
         """Returns the next `count` records by position, and any that tie with the last one."""
         query = "SELECT * FROM order_records WHERE position > %s ORDER BY position FETCH FIRST (%s) ROWS WITH TIES"
-        return [self._rows.record_of(row) for row in await self._read(query, (after_position, count))]
+        return [self._record_of(row) for row in await self._read(query, (after_position, count))]
 
     async def recorded_before(self, age_s: float) -> int:
         """Returns a log index: all orders completed up to it were written to PostgreSQL over `age_s` seconds ago.
@@ -90,6 +94,14 @@ class RecordStore:
 
     async def close(self) -> None:
         await self._pool.close()
+
+    def _record_of(self, row: Row) -> OrderRecord:
+        """Raises Internal, which names the order, or ForeignFormatError."""
+        skipped = SkippedOrders(ORDER_QUEUE, passes=lambda error: isinstance(error, ForeignFormatError))
+        with skipped.on_bug(row["order_id"], row["position"]):
+            record = of_type(OrderRecord, self._rows.record_of(row))
+        skipped.require_none()
+        return record
 
     async def _read(self, query: str, parameters: Any = None) -> list[dict[str, Any]]:
         """Returns the rows of one statement that changes nothing."""
@@ -112,7 +124,8 @@ async def _write(row_format: RowFormat, records: Sequence[OrderRecord], connecti
     async with connection.transaction(), connection.pipeline():
         await connection.make_transaction_durable()
         for start in range(0, len(records), _WRITE_BATCH):
-            batch = row_format.batch_of(records[start : start + _WRITE_BATCH])
+            # PostgreSQL would take None for a batch without rows.
+            batch = of_type(Json, row_format.batch_of(records[start : start + _WRITE_BATCH]))
             await connection.execute(row_format.insert, (batch,))
             # psycopg yields to the event loop only if it has to wait for PostgreSQL.
             await asyncio.sleep(0)

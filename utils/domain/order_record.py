@@ -1,6 +1,6 @@
 """The queue's record of an order. utils/wire/order_records.py converts it for other services."""
 
-from typing import TypeVar
+from typing import Protocol, TypeVar
 
 import msgspec
 
@@ -75,6 +75,16 @@ class OrderRecord(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknow
     def is_in_progress(self) -> bool:
         """Whether a waiting customer should keep waiting."""
         return self.state is OrderState.PENDING
+
+
+class AnyOrder(Protocol):
+    """A record, a message, or anything else that stands for one order."""
+
+    @property
+    def order_id(self) -> str: ...
+
+    @property
+    def position(self) -> int: ...
 
 
 # Code that handles the checkout's record also handles the shop's subclass of it.

@@ -26,7 +26,7 @@ from utils.pb import ledger_pb2 as utils_dot_pb_dot_ledger__pb2
 from utils.pb import order_queue_pb2 as utils_dot_pb_dot_order__queue__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x19utils/pb/fulfilment.proto\x12\x0c\x62ookstore.v1\x1a\x15utils/pb/ledger.proto\x1a\x1autils/pb/order_queue.proto\"\x8b\x05\n\x11ListOrdersRequest\x12\r\n\x05\x61\x66ter\x18\x01 \x01(\x04\x12\x14\n\x0cpacking_list\x18\x03 \x01(\t\x12\x13\n\x0b\x62ill_states\x18\x04 \x03(\t\x12\x14\n\x0cnewest_first\x18\x05 \x01(\x08\x12\x0e\n\x06\x62\x65\x66ore\x18\x06 \x01(\x04\x12\r\n\x05\x63ount\x18\x07 \x01(\r\x12\x0e\n\x06status\x18\x08 \x01(\t\x12\x16\n\x0eplaced_from_ms\x18\n \x01(\x04\x12\x18\n\x10placed_before_ms\x18\x0b \x01(\x04\x12\x12\n\ntitle_part\x18\x0c \x01(\t\x12\x11\n\tid_prefix\x18\r \x01(\t\x12\x15\n\rcustomer_hash\x18\x0e \x01(\t\x12\x17\n\x0for_with_address\x18\x0f \x01(\x08\x12\x15\n\rdue_before_ms\x18\x10 \x01(\x04\x12\x15\n\x08\x66rom_lab\x18\x14 \x01(\x08H\x00\x88\x01\x01\x12\x17\n\x0fsought_position\x18\x15 \x01(\x04\x12\x10\n\x08\x62ook_key\x18\x16 \x01(\t\x12\x1c\n\x14has_committed_copies\x18\x17 \x01(\x08\x12\x17\n\x0f\x65ntries_from_ms\x18\x1a \x01(\x04\x12\x19\n\x11\x65ntries_before_ms\x18\x1b \x01(\x04\x12\r\n\x05lists\x18\x1d \x03(\t\x12\x10\n\x08\x64ocument\x18\x1e \x01(\tB\x0b\n\t_from_labJ\x04\x08\x02\x10\x03J\x04\x08\t\x10\nJ\x04\x08\x11\x10\x14J\x04\x08\x18\x10\x19J\x04\x08\x19\x10\x1aJ\x04\x08\x1c\x10\x1dR\nto_be_sentR\x07is_sentR\x0fneeds_attentionR\x0cneeds_reviewR\x10has_waiting_mailR\x0cto_be_packedR\x08is_readyR\x13has_open_withdrawal\"`\n\x12ListOrdersResponse\x12)\n\x06orders\x18\x01 \x03(\x0b\x32\x19.bookstore.v1.OrderRecord\x12\x0c\n\x04next\x18\x02 \x01(\x04J\x04\x08\x03\x10\x04R\x0bis_filtered\"%\n\x10GetOrdersRequest\x12\x11\n\torder_ids\x18\x01 \x03(\t\">\n\x11GetOrdersResponse\x12)\n\x06orders\x18\x01 \x03(\x0b\x32\x19.bookstore.v1.OrderRecord\"\xb4\x01\n\x12\x43ountOrdersRequest\x12>\n\x07\x66ilters\x18\x01 \x03(\x0b\x32-.bookstore.v1.CountOrdersRequest.FiltersEntry\x12\r\n\x05limit\x18\x02 \x01(\r\x1aO\n\x0c\x46iltersEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12.\n\x05value\x18\x02 \x01(\x0b\x32\x1f.bookstore.v1.ListOrdersRequest:\x02\x38\x01\"\x83\x01\n\x13\x43ountOrdersResponse\x12=\n\x06\x63ounts\x18\x01 \x03(\x0b\x32-.bookstore.v1.CountOrdersResponse.CountsEntry\x1a-\n\x0b\x43ountsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\r:\x02\x38\x01\"(\n\x0fSumSalesRequest\x12\x15\n\rboundaries_ms\x18\x01 \x03(\x04\"\x94\x01\n\x05Sales\x12\x0e\n\x06period\x18\x01 \x01(\r\x12\x10\n\x08\x63urrency\x18\x02 \x01(\t\x12\x0e\n\x06orders\x18\x03 \x01(\x04\x12\x12\n\npaid_cents\x18\x04 \x01(\x04\x12\x16\n\x0erefunded_cents\x18\x05 \x01(\x04\x12\x11\n\ttax_cents\x18\x06 \x01(\x04\x12\x1a\n\x12tax_refunded_cents\x18\x07 \x01(\x04\"6\n\x10SumSalesResponse\x12\"\n\x05sales\x18\x01 \x03(\x0b\x32\x13.bookstore.v1.Sales\":\n\x12SumEntriesResponse\x12$\n\x04sums\x18\x01 \x03(\x0b\x32\x16.bookstore.v1.EntrySum\"\x15\n\x13ReopenPeriodRequest\"*\n\x14ReopenPeriodResponse\x12\x12\n\nwas_closed\x18\x01 \x01(\x08\"\x17\n\x15\x43heckShipmentsRequest\"3\n\x16\x43heckShipmentsResponse\x12\x19\n\x11may_be_incomplete\x18\x01 \x01(\x08\";\n\x13SumCommittedRequest\x12\x11\n\tbook_keys\x18\x01 \x03(\t\x12\x11\n\tafter_key\x18\x02 \x01(\t\"H\n\x0f\x43ommittedCopies\x12\x10\n\x08\x62ook_key\x18\x01 \x01(\t\x12\x11\n\tcommitted\x18\x02 \x01(\x04\x12\x10\n\x08\x63hanging\x18\x03 \x01(\x04\"R\n\x14SumCommittedResponse\x12,\n\x05\x62ooks\x18\x01 \x03(\x0b\x32\x1d.bookstore.v1.CommittedCopies\x12\x0c\n\x04next\x18\x02 \x01(\t2\xab\x05\n\x11\x46ulfilmentService\x12O\n\nListOrders\x12\x1f.bookstore.v1.ListOrdersRequest\x1a .bookstore.v1.ListOrdersResponse\x12L\n\tGetOrders\x12\x1e.bookstore.v1.GetOrdersRequest\x1a\x1f.bookstore.v1.GetOrdersResponse\x12R\n\x0b\x43ountOrders\x12 .bookstore.v1.CountOrdersRequest\x1a!.bookstore.v1.CountOrdersResponse\x12I\n\x08SumSales\x12\x1d.bookstore.v1.SumSalesRequest\x1a\x1e.bookstore.v1.SumSalesResponse\x12M\n\nSumEntries\x12\x1d.bookstore.v1.SumSalesRequest\x1a .bookstore.v1.SumEntriesResponse\x12U\n\x0cReopenPeriod\x12!.bookstore.v1.ReopenPeriodRequest\x1a\".bookstore.v1.ReopenPeriodResponse\x12[\n\x0e\x43heckShipments\x12#.bookstore.v1.CheckShipmentsRequest\x1a$.bookstore.v1.CheckShipmentsResponse\x12U\n\x0cSumCommitted\x12!.bookstore.v1.SumCommittedRequest\x1a\".bookstore.v1.SumCommittedResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x19utils/pb/fulfilment.proto\x12\x0c\x62ookstore.v1\x1a\x15utils/pb/ledger.proto\x1a\x1autils/pb/order_queue.proto\"\x9d\x05\n\x11ListOrdersRequest\x12\r\n\x05\x61\x66ter\x18\x01 \x01(\x04\x12\x14\n\x0cpacking_list\x18\x03 \x01(\t\x12\x13\n\x0b\x62ill_states\x18\x04 \x03(\t\x12\x14\n\x0cnewest_first\x18\x05 \x01(\x08\x12\x0e\n\x06\x62\x65\x66ore\x18\x06 \x01(\x04\x12\r\n\x05\x63ount\x18\x07 \x01(\r\x12\x0e\n\x06status\x18\x08 \x01(\t\x12\x16\n\x0eplaced_from_ms\x18\n \x01(\x04\x12\x18\n\x10placed_before_ms\x18\x0b \x01(\x04\x12\x12\n\ntitle_part\x18\x0c \x01(\t\x12\x11\n\tid_prefix\x18\r \x01(\t\x12\x15\n\rcustomer_hash\x18\x0e \x01(\t\x12\x17\n\x0for_with_address\x18\x0f \x01(\x08\x12\x15\n\rdue_before_ms\x18\x10 \x01(\x04\x12\x15\n\x08\x66rom_lab\x18\x14 \x01(\x08H\x00\x88\x01\x01\x12\x17\n\x0fsought_position\x18\x15 \x01(\x04\x12\x10\n\x08\x62ook_key\x18\x16 \x01(\t\x12\x1c\n\x14has_committed_copies\x18\x17 \x01(\x08\x12\x17\n\x0f\x65ntries_from_ms\x18\x1a \x01(\x04\x12\x19\n\x11\x65ntries_before_ms\x18\x1b \x01(\x04\x12\r\n\x05lists\x18\x1d \x03(\t\x12\x10\n\x08\x64ocument\x18\x1e \x01(\t\x12\x10\n\x08may_skip\x18\x1f \x01(\x08\x42\x0b\n\t_from_labJ\x04\x08\x02\x10\x03J\x04\x08\t\x10\nJ\x04\x08\x11\x10\x14J\x04\x08\x18\x10\x19J\x04\x08\x19\x10\x1aJ\x04\x08\x1c\x10\x1dR\nto_be_sentR\x07is_sentR\x0fneeds_attentionR\x0cneeds_reviewR\x10has_waiting_mailR\x0cto_be_packedR\x08is_readyR\x13has_open_withdrawal\"A\n\x0cSkippedOrder\x12\x10\n\x08order_id\x18\x01 \x01(\t\x12\x10\n\x08position\x18\x02 \x01(\x04\x12\r\n\x05\x63\x61use\x18\x03 \x01(\t\"\x8d\x01\n\x12ListOrdersResponse\x12)\n\x06orders\x18\x01 \x03(\x0b\x32\x19.bookstore.v1.OrderRecord\x12\x0c\n\x04next\x18\x02 \x01(\x04\x12+\n\x07skipped\x18\x04 \x03(\x0b\x32\x1a.bookstore.v1.SkippedOrderJ\x04\x08\x03\x10\x04R\x0bis_filtered\"%\n\x10GetOrdersRequest\x12\x11\n\torder_ids\x18\x01 \x03(\t\">\n\x11GetOrdersResponse\x12)\n\x06orders\x18\x01 \x03(\x0b\x32\x19.bookstore.v1.OrderRecord\"\xb4\x01\n\x12\x43ountOrdersRequest\x12>\n\x07\x66ilters\x18\x01 \x03(\x0b\x32-.bookstore.v1.CountOrdersRequest.FiltersEntry\x12\r\n\x05limit\x18\x02 \x01(\r\x1aO\n\x0c\x46iltersEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12.\n\x05value\x18\x02 \x01(\x0b\x32\x1f.bookstore.v1.ListOrdersRequest:\x02\x38\x01\"\x83\x01\n\x13\x43ountOrdersResponse\x12=\n\x06\x63ounts\x18\x01 \x03(\x0b\x32-.bookstore.v1.CountOrdersResponse.CountsEntry\x1a-\n\x0b\x43ountsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\r:\x02\x38\x01\"(\n\x0fSumSalesRequest\x12\x15\n\rboundaries_ms\x18\x01 \x03(\x04\"\x94\x01\n\x05Sales\x12\x0e\n\x06period\x18\x01 \x01(\r\x12\x10\n\x08\x63urrency\x18\x02 \x01(\t\x12\x0e\n\x06orders\x18\x03 \x01(\x04\x12\x12\n\npaid_cents\x18\x04 \x01(\x04\x12\x16\n\x0erefunded_cents\x18\x05 \x01(\x04\x12\x11\n\ttax_cents\x18\x06 \x01(\x04\x12\x1a\n\x12tax_refunded_cents\x18\x07 \x01(\x04\"6\n\x10SumSalesResponse\x12\"\n\x05sales\x18\x01 \x03(\x0b\x32\x13.bookstore.v1.Sales\":\n\x12SumEntriesResponse\x12$\n\x04sums\x18\x01 \x03(\x0b\x32\x16.bookstore.v1.EntrySum\"\x15\n\x13ReopenPeriodRequest\"*\n\x14ReopenPeriodResponse\x12\x12\n\nwas_closed\x18\x01 \x01(\x08\"\x17\n\x15\x43heckShipmentsRequest\"3\n\x16\x43heckShipmentsResponse\x12\x19\n\x11may_be_incomplete\x18\x01 \x01(\x08\";\n\x13SumCommittedRequest\x12\x11\n\tbook_keys\x18\x01 \x03(\t\x12\x11\n\tafter_key\x18\x02 \x01(\t\"H\n\x0f\x43ommittedCopies\x12\x10\n\x08\x62ook_key\x18\x01 \x01(\t\x12\x11\n\tcommitted\x18\x02 \x01(\x04\x12\x10\n\x08\x63hanging\x18\x03 \x01(\x04\"R\n\x14SumCommittedResponse\x12,\n\x05\x62ooks\x18\x01 \x03(\x0b\x32\x1d.bookstore.v1.CommittedCopies\x12\x0c\n\x04next\x18\x02 \x01(\t2\xab\x05\n\x11\x46ulfilmentService\x12O\n\nListOrders\x12\x1f.bookstore.v1.ListOrdersRequest\x1a .bookstore.v1.ListOrdersResponse\x12L\n\tGetOrders\x12\x1e.bookstore.v1.GetOrdersRequest\x1a\x1f.bookstore.v1.GetOrdersResponse\x12R\n\x0b\x43ountOrders\x12 .bookstore.v1.CountOrdersRequest\x1a!.bookstore.v1.CountOrdersResponse\x12I\n\x08SumSales\x12\x1d.bookstore.v1.SumSalesRequest\x1a\x1e.bookstore.v1.SumSalesResponse\x12M\n\nSumEntries\x12\x1d.bookstore.v1.SumSalesRequest\x1a .bookstore.v1.SumEntriesResponse\x12U\n\x0cReopenPeriod\x12!.bookstore.v1.ReopenPeriodRequest\x1a\".bookstore.v1.ReopenPeriodResponse\x12[\n\x0e\x43heckShipments\x12#.bookstore.v1.CheckShipmentsRequest\x1a$.bookstore.v1.CheckShipmentsResponse\x12U\n\x0cSumCommitted\x12!.bookstore.v1.SumCommittedRequest\x1a\".bookstore.v1.SumCommittedResponseb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -38,43 +38,45 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_COUNTORDERSRESPONSE_COUNTSENTRY']._loaded_options = None
   _globals['_COUNTORDERSRESPONSE_COUNTSENTRY']._serialized_options = b'8\001'
   _globals['_LISTORDERSREQUEST']._serialized_start=95
-  _globals['_LISTORDERSREQUEST']._serialized_end=746
-  _globals['_LISTORDERSRESPONSE']._serialized_start=748
-  _globals['_LISTORDERSRESPONSE']._serialized_end=844
-  _globals['_GETORDERSREQUEST']._serialized_start=846
-  _globals['_GETORDERSREQUEST']._serialized_end=883
-  _globals['_GETORDERSRESPONSE']._serialized_start=885
-  _globals['_GETORDERSRESPONSE']._serialized_end=947
-  _globals['_COUNTORDERSREQUEST']._serialized_start=950
-  _globals['_COUNTORDERSREQUEST']._serialized_end=1130
-  _globals['_COUNTORDERSREQUEST_FILTERSENTRY']._serialized_start=1051
-  _globals['_COUNTORDERSREQUEST_FILTERSENTRY']._serialized_end=1130
-  _globals['_COUNTORDERSRESPONSE']._serialized_start=1133
-  _globals['_COUNTORDERSRESPONSE']._serialized_end=1264
-  _globals['_COUNTORDERSRESPONSE_COUNTSENTRY']._serialized_start=1219
-  _globals['_COUNTORDERSRESPONSE_COUNTSENTRY']._serialized_end=1264
-  _globals['_SUMSALESREQUEST']._serialized_start=1266
-  _globals['_SUMSALESREQUEST']._serialized_end=1306
-  _globals['_SALES']._serialized_start=1309
-  _globals['_SALES']._serialized_end=1457
-  _globals['_SUMSALESRESPONSE']._serialized_start=1459
-  _globals['_SUMSALESRESPONSE']._serialized_end=1513
-  _globals['_SUMENTRIESRESPONSE']._serialized_start=1515
-  _globals['_SUMENTRIESRESPONSE']._serialized_end=1573
-  _globals['_REOPENPERIODREQUEST']._serialized_start=1575
-  _globals['_REOPENPERIODREQUEST']._serialized_end=1596
-  _globals['_REOPENPERIODRESPONSE']._serialized_start=1598
-  _globals['_REOPENPERIODRESPONSE']._serialized_end=1640
-  _globals['_CHECKSHIPMENTSREQUEST']._serialized_start=1642
-  _globals['_CHECKSHIPMENTSREQUEST']._serialized_end=1665
-  _globals['_CHECKSHIPMENTSRESPONSE']._serialized_start=1667
-  _globals['_CHECKSHIPMENTSRESPONSE']._serialized_end=1718
-  _globals['_SUMCOMMITTEDREQUEST']._serialized_start=1720
-  _globals['_SUMCOMMITTEDREQUEST']._serialized_end=1779
-  _globals['_COMMITTEDCOPIES']._serialized_start=1781
-  _globals['_COMMITTEDCOPIES']._serialized_end=1853
-  _globals['_SUMCOMMITTEDRESPONSE']._serialized_start=1855
-  _globals['_SUMCOMMITTEDRESPONSE']._serialized_end=1937
-  _globals['_FULFILMENTSERVICE']._serialized_start=1940
-  _globals['_FULFILMENTSERVICE']._serialized_end=2623
+  _globals['_LISTORDERSREQUEST']._serialized_end=764
+  _globals['_SKIPPEDORDER']._serialized_start=766
+  _globals['_SKIPPEDORDER']._serialized_end=831
+  _globals['_LISTORDERSRESPONSE']._serialized_start=834
+  _globals['_LISTORDERSRESPONSE']._serialized_end=975
+  _globals['_GETORDERSREQUEST']._serialized_start=977
+  _globals['_GETORDERSREQUEST']._serialized_end=1014
+  _globals['_GETORDERSRESPONSE']._serialized_start=1016
+  _globals['_GETORDERSRESPONSE']._serialized_end=1078
+  _globals['_COUNTORDERSREQUEST']._serialized_start=1081
+  _globals['_COUNTORDERSREQUEST']._serialized_end=1261
+  _globals['_COUNTORDERSREQUEST_FILTERSENTRY']._serialized_start=1182
+  _globals['_COUNTORDERSREQUEST_FILTERSENTRY']._serialized_end=1261
+  _globals['_COUNTORDERSRESPONSE']._serialized_start=1264
+  _globals['_COUNTORDERSRESPONSE']._serialized_end=1395
+  _globals['_COUNTORDERSRESPONSE_COUNTSENTRY']._serialized_start=1350
+  _globals['_COUNTORDERSRESPONSE_COUNTSENTRY']._serialized_end=1395
+  _globals['_SUMSALESREQUEST']._serialized_start=1397
+  _globals['_SUMSALESREQUEST']._serialized_end=1437
+  _globals['_SALES']._serialized_start=1440
+  _globals['_SALES']._serialized_end=1588
+  _globals['_SUMSALESRESPONSE']._serialized_start=1590
+  _globals['_SUMSALESRESPONSE']._serialized_end=1644
+  _globals['_SUMENTRIESRESPONSE']._serialized_start=1646
+  _globals['_SUMENTRIESRESPONSE']._serialized_end=1704
+  _globals['_REOPENPERIODREQUEST']._serialized_start=1706
+  _globals['_REOPENPERIODREQUEST']._serialized_end=1727
+  _globals['_REOPENPERIODRESPONSE']._serialized_start=1729
+  _globals['_REOPENPERIODRESPONSE']._serialized_end=1771
+  _globals['_CHECKSHIPMENTSREQUEST']._serialized_start=1773
+  _globals['_CHECKSHIPMENTSREQUEST']._serialized_end=1796
+  _globals['_CHECKSHIPMENTSRESPONSE']._serialized_start=1798
+  _globals['_CHECKSHIPMENTSRESPONSE']._serialized_end=1849
+  _globals['_SUMCOMMITTEDREQUEST']._serialized_start=1851
+  _globals['_SUMCOMMITTEDREQUEST']._serialized_end=1910
+  _globals['_COMMITTEDCOPIES']._serialized_start=1912
+  _globals['_COMMITTEDCOPIES']._serialized_end=1984
+  _globals['_SUMCOMMITTEDRESPONSE']._serialized_start=1986
+  _globals['_SUMCOMMITTEDRESPONSE']._serialized_end=2068
+  _globals['_FULFILMENTSERVICE']._serialized_start=2071
+  _globals['_FULFILMENTSERVICE']._serialized_end=2754
 # @@protoc_insertion_point(module_scope)

@@ -95,7 +95,7 @@ class FulfilmentServiceServicer:
         raise NotImplementedError('Method not implemented!')
 
     def CountOrders(self, request, context):
-        """Counts the orders that ListOrders would return.
+        """Counts the orders that ListOrders would return with `may_skip`.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

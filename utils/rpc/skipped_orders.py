@@ -6,23 +6,15 @@ a result that must be complete fails. See containment.py for where this must not
 
 import contextlib
 from collections.abc import Callable, Iterable, Iterator
-from typing import Protocol, TypeVar
+from typing import TypeVar
 
 import msgspec
 
 from utils.domain.order_number import order_number
+from utils.domain.order_record import AnyOrder
 from utils.observe import bugs
 from utils.rpc.containment import report_bug
-from utils.rpc.errors import Internal
-
-
-class AnyOrder(Protocol):
-    @property
-    def order_id(self) -> str: ...
-
-    @property
-    def position(self) -> int: ...
-
+from utils.rpc.errors import Internal, ServiceError
 
 _Order = TypeVar("_Order", bound=AnyOrder)
 _T = TypeVar("_T")
@@ -39,11 +31,15 @@ class SkippedOrder(msgspec.Struct, frozen=True):
     def number(self) -> str:
         return order_number(self.position) if self.position else self.order_id
 
+    def __str__(self) -> str:
+        return f"order {self.number} cannot be read, because {self.cause}"
+
 
 class SkippedOrders:
     """The orders that one piece of work has skipped. An exception that `passes` is no bug, and ends the whole work."""
 
-    def __init__(self, service: str, *, passes: Callable[[Exception], bool] = lambda _: False) -> None:
+    def __init__(self, service: str = "", *, passes: Callable[[Exception], bool] = lambda _: False) -> None:
+        """Without a `service`, nothing is logged, because a command has no log. The caller must show the causes."""
         self._service = service
         self._passes = passes
         self.by_id: dict[str, SkippedOrder] = {}
@@ -66,8 +62,7 @@ class SkippedOrders:
         except Exception as error:
             if self._passes(error):
                 raise
-            cause = str(error) if bugs.is_reported(error) else report_bug(error, self._service, order_id).message
-            self.add(SkippedOrder(order_id, position, cause))
+            self.add(SkippedOrder(order_id, position, self._reported(error, order_id)))
 
     def map(self, work: Callable[[_Order], _T], orders: Iterable[_Order], kind: type[_T]) -> list[_T]:
         """Returns the results of `work`. A result that is not of this `kind`, such as None, is a bug too."""
@@ -77,18 +72,29 @@ class SkippedOrders:
                 results.append(of_type(kind, work(order)))
         return results
 
-    def filter(self, matches: Callable[[_Order], bool], orders: Iterable[_Order]) -> list[_Order]:
-        found = []
-        for order in orders:
-            with self.on_bug(order.order_id, order.position):
-                if of_type(bool, matches(order)):
-                    found.append(order)
-        return found
+    def matches(self, condition: Callable[[_Order], bool], order: _Order) -> bool:
+        """Returns False if the order is skipped."""
+        is_match = False
+        with self.on_bug(order.order_id, order.position):
+            is_match = of_type(bool, condition(order))
+        return is_match
 
     def require_none(self) -> None:
         """Raises Internal, which names a skipped order."""
         if first := next(iter(self), None):
-            raise Internal(f"order {first.number} cannot be read, because {first.cause}", reported="true")
+            raise Internal(str(first), reported="true")
+
+    def _reported(self, error: Exception, order_id: str) -> str:
+        if bugs.is_reported(error):
+            return str(error)
+        if not self._service:
+            return f"this program raised {bugs.describe(error)}"
+        return report_bug(error, self._service, order_id).message
+
+
+def ends_all_work(error: Exception) -> bool:
+    """Whether a step that calls other services has failed for a cause that the next order would meet too."""
+    return isinstance(error, ServiceError) and not isinstance(error, Internal)
 
 
 def of_type(kind: type[_T], result: _T) -> _T:

@@ -2,13 +2,14 @@
 
 import base64
 import contextlib
+import functools
 import itertools
 from collections.abc import Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from datetime import date
 from typing import Any, Final
 
-from flask import Blueprint, Response, redirect, render_template, request, url_for
+from flask import Blueprint, Response, flash, redirect, render_template, request, url_for
 from flask.typing import ResponseReturnValue
 from flask_login import current_user
 from msgspec.structs import replace
@@ -38,6 +39,8 @@ from bookstore.shop.sales.orders import OrderFilter, OrderPage
 from bookstore.shop.sales.refunds import is_charged_back
 from utils.domain.lab_orders import is_lab_order
 from utils.domain.order import ORDER_ID
+from utils.identity.permissions import BACK_OFFICE
+from utils.rpc.skipped_orders import SkippedOrders, of_type
 from utils.storage.sealing import CannotOpenError, Sealer
 from utils.text import addresses
 
@@ -142,7 +145,7 @@ class Order:
     def address(self) -> list[str]:
         return address_lines(self.delivery) if self.delivery else []
 
-    @property
+    @functools.cached_property
     def badges(self) -> list[tuple[str, str]]:
         """Returns pairs of a text and a tone: first the payment's, then the parcel's."""
         record = self.record
@@ -224,7 +227,8 @@ def index() -> str:
     except InvalidInputError as error:
         forms.show_error(error)
         page = OrderPage([], 0, False)
-    rows = [Order(record) for record in page.orders]
+    skipped = SkippedOrders(BACK_OFFICE)
+    rows = skipped.map(_row_of, page.orders, Order)
     counts = results({"counts": counting}, _COUNT_WAIT_S)["counts"]
     return render_template(
         "orders/index.html",
@@ -235,8 +239,16 @@ def index() -> str:
         query=query,
         page=page,
         rows=rows,
+        skipped=[*page.skipped, *skipped],
         page_size=PAGE_SIZE,
     )
+
+
+def _row_of(record: ShopRecord) -> Order:
+    order = Order(record)
+    # The rules behind the badges run now, because an exception in the template would fail the whole list.
+    of_type(list, order.badges)
+    return order
 
 
 def _contact_of(order_id: str) -> str:
@@ -363,8 +375,12 @@ def print_slips() -> ResponseReturnValue:
 
 def _oldest_to_pack() -> list[ShopRecord]:
     """Returns one order more than a printout holds, if there are that many. That takes two pages of half the size."""
-    waiting = packing.orders_to_pack(shop(), page_size=SLIPS_MAX // 2 + 1)
-    return list(itertools.islice(waiting, SLIPS_MAX + 1))
+    skipped = SkippedOrders(BACK_OFFICE)
+    waiting = packing.orders_to_pack(shop(), page_size=SLIPS_MAX // 2 + 1, skipped=skipped)
+    oldest = list(itertools.islice(waiting, SLIPS_MAX + 1))
+    for note in packing.skipped_notes(skipped):
+        flash(note, "notice")
+    return oldest
 
 
 def new_link(order: Order) -> str:

@@ -8,6 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Final
 
 from flask import Blueprint, render_template
+from msgspec.structs import replace
 
 from bookstore.back_office import faults
 from bookstore.back_office.context import config, display_settings, results, shop
@@ -17,6 +18,8 @@ from bookstore.shop.checks import duties, health
 from bookstore.shop.connection import Shop
 from bookstore.shop.rules.record.shop_record import ShopRecord
 from bookstore.shop.sales import accounts, order_facts, orders, reports, withdrawals
+from utils.identity.permissions import BACK_OFFICE
+from utils.rpc.skipped_orders import SkippedOrders
 from utils.settings.schema import ShopSettings
 
 blueprint = Blueprint("today", __name__)
@@ -74,12 +77,15 @@ def index() -> str:
     parts["counts"] = parts["counts"] or dict.fromkeys(_COUNTED, UNKNOWN_COUNT)
     if parts["installation"]:
         parts["problems"] = [*parts["installation"], *(parts["problems"] or ())]
+    skipped = SkippedOrders(BACK_OFFICE)
+    parts |= {name: _showable(part, skipped) for name, part in parts.items() if isinstance(part, orders.OrderPage)}
     return render_template(
         "today/index.html",
         **parts,
         to_pack=parts["to-pack"],
         today=today,
         shown=_SHOWN,
+        skipped=skipped,
         alerts=_alerts(parts["withdrawn"], parts["attention"], parts["review"]),
         chart=parts["sales"] and _Chart(parts["sales"]),
         summary=_summary,
@@ -88,6 +94,19 @@ def index() -> str:
         refund_by_ms=_refund_by_ms,
         late_minutes=reports.MAIL_LATE_AFTER_S // 60,
     )
+
+
+def _showable(page: orders.OrderPage, skipped: SkippedOrders) -> orders.OrderPage:
+    """Tries the rules for each order now, because an exception in the template would fail the whole page."""
+    for order in page.skipped:
+        skipped.add(order)
+    showable = []
+    for record in page.orders:
+        with skipped.on_bug(record.order_id, record.position):
+            _alerts(orders.OrderPage([record]))
+            order_facts.is_overdue(record)
+            showable.append(record)
+    return replace(page, orders=showable)
 
 
 def _missing(connection: Shop) -> tuple[browsing.BookPage, list[str]]:

@@ -16,6 +16,7 @@ from bookstore.shop.connection import Shop
 from bookstore.shop.rules.orders.order_status import Status
 from bookstore.shop.rules.record.shop_record import ShopRecord
 from bookstore.shop.sales import exports, orders, pending, reports
+from utils.rpc.skipped_orders import SkippedOrders
 from utils.text.money_text import display_amount
 
 
@@ -79,15 +80,21 @@ def _day(text: str) -> date:
 
 
 def _list(shop: Shop, arguments: argparse.Namespace, time_zone: str) -> None:
-    show_list(pending.with_waits(shop, _filtered(shop, arguments, time_zone, lab=arguments.lab)), time_zone)
+    skipped = SkippedOrders()
+    records = _filtered(shop, arguments, time_zone, lab=arguments.lab, skipped=skipped)
+    show_list(pending.with_waits(shop, records), time_zone, skipped)
+    if skipped:
+        # The exit status keeps a script from taking the list for complete.
+        sys.exit("\n".join(f"left out: {order}" for order in skipped))
 
 
-def _filtered(shop: Shop, given: argparse.Namespace, time_zone: str, *, lab: bool | None) -> Iterator[ShopRecord]:
+def _filtered(
+    shop: Shop, given: argparse.Namespace, time_zone: str, *, lab: bool | None, skipped: SkippedOrders | None = None
+) -> Iterator[ShopRecord]:
     """The options of `_add_filters` are stored under the names of OrderFilter's fields."""
     fields = {name: value for name, value in vars(given).items() if name in orders.OrderFilter.__struct_fields__}
-    return orders.iter_matching(
-        shop, replace(orders.OrderFilter(**fields), lists=tuple(given.lists), lab=lab), time_zone
-    )
+    wanted = replace(orders.OrderFilter(**fields), lists=tuple(given.lists), lab=lab)
+    return orders.iter_matching(shop, wanted, time_zone, skipped=skipped)
 
 
 class _Counted:

@@ -41,6 +41,7 @@ from bookstore.shop.storage import read_settings
 from utils.domain.money import CURRENCY_CODE, format_cents
 from utils.domain.order import QueuedOrder
 from utils.domain.order_result import OrderState
+from utils.rpc.skipped_orders import SkippedOrders
 from utils.settings.schema import ShopSettings
 from utils.text import addresses
 
@@ -54,6 +55,8 @@ _REFUND_STATES: Final = {
     RefundState.FAILED: "failed",
     RefundState.REPAID: "repaid by hand",
 }
+# Scripts read the id from the first column.
+_LIST_LINE: Final = "{:32}  {:>8}  {:10}  {:8}  {:11}  {:>10} {:3}  {:10}  {}"
 
 
 def say(text: str) -> None:
@@ -75,25 +78,31 @@ def read_settings_or_warn(shop: Shop) -> ShopSettings:
         return ShopSettings()
 
 
-def show_list(records: Iterator[tuple[ShopRecord, Wait | None]], time_zone: str) -> None:
+def show_list(records: Iterator[tuple[ShopRecord, Wait | None]], time_zone: str, skipped: SkippedOrders) -> None:
     """Prints each order as it arrives, and what a pending one is waiting for."""
     # If the first page fails, a heading alone would look like an empty list.
     first = list(itertools.islice(records, 1))
-    # Scripts read the id from the first column.
-    line = "{:32}  {:>8}  {:10}  {:8}  {:11}  {:>10} {:3}  {:10}  {}"
-    print(line.format("order", "number", "placed", "state", "payment", "total", "", "sent", "books"))
+    print(_LIST_LINE.format("order", "number", "placed", "state", "payment", "total", "", "sent", "books"))
     for record, wait in itertools.chain(first, records):
-        row = summary(record, time_zone)
-        is_refunded = row["state"] == "approved" and (record.refund is not None or row["bill state"] == "refunded")
-        # A bill's refund can fail, so it counts only once the money is back.
-        is_refunded &= row["bill state"] in ("", "refunded")
-        state = "test" if record.is_test else "refunded" if is_refunded else row["state"]
-        start = (row["order"], row["number"], row["placed"][:10], state, _payment(record))
-        say(line.format(*start, row["total"], row["currency"], _handover(record) or row["sent"][:10], row["books"]))
-        for problem in problems(record):
-            say(f"  ! {problem}")
-        if wait is not None:
-            say(f"  {wait.text}")
+        lines = []
+        with skipped.on_bug(record.order_id, record.position):
+            lines = list(_list_lines(record, wait, time_zone))
+        for line in lines:
+            say(line)
+
+
+def _list_lines(record: ShopRecord, wait: Wait | None, time_zone: str) -> Iterator[str]:
+    row = summary(record, time_zone)
+    is_refunded = row["state"] == "approved" and (record.refund is not None or row["bill state"] == "refunded")
+    # A bill's refund can fail, so it counts only once the money is back.
+    is_refunded &= row["bill state"] in ("", "refunded")
+    state = "test" if record.is_test else "refunded" if is_refunded else row["state"]
+    start = (row["order"], row["number"], row["placed"][:10], state, _payment(record))
+    yield _LIST_LINE.format(*start, row["total"], row["currency"], _handover(record) or row["sent"][:10], row["books"])
+    for problem in problems(record):
+        yield f"  ! {problem}"
+    if wait is not None:
+        yield f"  {wait.text}"
 
 
 def _handover(record: ShopRecord) -> str:

@@ -18,6 +18,7 @@ from pathlib import Path
 from typing import Final
 
 import msgspec
+from msgspec.structs import replace
 
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, NotFoundError, RefusedError
@@ -41,6 +42,7 @@ from bookstore.shop.sales.orders import (
 )
 from bookstore.shop.sales.reports import today
 from utils.domain.delivery import TRACKING_URL_LENGTH_MAX, is_tracking, is_tracking_url
+from utils.rpc.skipped_orders import SkippedOrders
 from utils.settings.schema import ShopSettings
 from utils.storage.durable_files import sync_directory, write_durably
 
@@ -121,13 +123,14 @@ def _pack_order(shop: Shop, record: ShopRecord, clearance: Clearance, *, operato
 
 def _all_to_pack(shop: Shop) -> tuple[list[ShopRecord], list[str]]:
     """Returns the orders that need packing, oldest first, and notes that count those that will need it later."""
-    waiting = list(orders_to_pack(shop))
+    skipped = SkippedOrders()
+    waiting = list(orders_to_pack(shop, skipped=skipped))
     # A shipped order's bill stays paid for ever, but only an order that is in the shop has committed copies.
-    billed = iter_orders(shop, bill_states=_OPEN_BILLS, has_committed_copies=True)
+    billed = iter_orders(shop, bill_states=_OPEN_BILLS, has_committed_copies=True, skipped=skipped)
     # An order with a simulated payment has no bill, and only a withdrawal holds it.
-    withdrawn = iter_matching(shop, OrderFilter(lists=("withdrawn",)))
+    withdrawn = iter_matching(shop, OrderFilter(lists=("withdrawn",)), skipped=skipped)
     causes = {record.order_id: _why_blocked(record) for record in itertools.chain(billed, withdrawn)}
-    notes = []
+    notes = skipped_notes(skipped)
     for cause, count in Counter(filter(None, causes.values())).items():
         orders_are = "order is" if count == 1 else "orders are"
         notes.append(f"{count} {orders_are} {cause}.")
@@ -150,6 +153,10 @@ def _named_to_pack(shop: Shop, order_ids: Collection[str]) -> tuple[list[ShopRec
     return sorted(waiting, key=lambda record: record.position), notes
 
 
+def skipped_notes(skipped: SkippedOrders) -> list[str]:
+    return [f"Order {order.number} was left out, because {order.cause}." for order in skipped]
+
+
 def _why_blocked(record: ShopRecord) -> str:
     """Returns "" unless the order will need packing later."""
     if record.fulfilment not in (FulfilmentState.WAITING, FulfilmentState.HELD):
@@ -158,8 +165,10 @@ def _why_blocked(record: ShopRecord) -> str:
     return parcels.UNPAID if is_unpaid and not record.is_withdrawn else parcels.hold_of(record)
 
 
-def orders_to_pack(shop: Shop, page_size: int = PAGE_SIZE_MAX) -> Iterator[ShopRecord]:
-    return iter_matching(shop, OrderFilter(lists=("to-pack",)), page_size=page_size)
+def orders_to_pack(
+    shop: Shop, page_size: int = PAGE_SIZE_MAX, *, skipped: SkippedOrders | None = None
+) -> Iterator[ShopRecord]:
+    return iter_matching(shop, OrderFilter(lists=("to-pack",)), page_size=page_size, skipped=skipped)
 
 
 def reprint(shop: Shop, folder: Path, packing_list: str, settings: ShopSettings | None = None) -> PackingResult:
@@ -172,13 +181,15 @@ def save_slips(
     shop: Shop, folder: Path, only: Collection[str] | None = None, settings: ShopSettings | None = None
 ) -> PackingResult:
     """Saves the slips of all orders that are to be packed, or of those in `only`, without changing any order."""
+    skipped = SkippedOrders()
     if only is None:
-        records = list(orders_to_pack(shop))
+        records = list(orders_to_pack(shop, skipped=skipped))
     else:
         found = get_orders(shop, only)
         # `get_order` raises the error about an unknown order.
         records = [found.get(each) or get_order(shop, each) for each in only]
-    return _save(folder, "", parcels.printout(shop, records, settings))
+    saved = _save(folder, "", parcels.printout(shop, records, settings))
+    return replace(saved, notes=[*skipped_notes(skipped), *saved.notes])
 
 
 def mark_shipped(

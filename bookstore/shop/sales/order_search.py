@@ -56,7 +56,8 @@ def _merged(pages: list[OrderPage], count: int) -> OrderPage:
     records = [record for record in newest if record.position >= stop]
     # If the page ends before the comparison of addresses did, the next page continues that comparison.
     compared_to = max((page.compared_to for page in pages if page.compared_to > stop), default=0)
-    return OrderPage(records, stop, compared_to > 0, compared_to)
+    skipped = {order.order_id: order for page in pages for order in page.skipped}
+    return OrderPage(records, stop, compared_to > 0, compared_to, tuple(skipped.values()))
 
 
 def could_be_contact(query: str) -> bool:

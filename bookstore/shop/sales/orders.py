@@ -8,6 +8,7 @@ from datetime import date
 from typing import Final
 
 import msgspec
+from msgspec.structs import replace
 
 from bookstore.connection import TIMEOUT_S, ClusterConnection
 from bookstore.shop.connection import Shop
@@ -21,9 +22,13 @@ from bookstore.shop.sales.order_facts import day_start_ms
 from utils.domain import spelling
 from utils.domain.order import LABEL_LENGTH_MAX, ORDER_ID
 from utils.domain.order_number import order_number, position_of
-from utils.pb.fulfilment_pb2 import CountOrdersRequest, GetOrdersRequest, ListOrdersRequest
+from utils.domain.order_record import AnyOrder
+from utils.pb.fulfilment_pb2 import CountOrdersRequest, GetOrdersRequest, ListOrdersRequest, ListOrdersResponse
 from utils.pb.fulfilment_pb2_grpc import FulfilmentServiceStub
 from utils.pb.order_queue_pb2 import GetOrderRequest
+from utils.rpc.channel import UnaryMethod
+from utils.rpc.errors import Internal, InvalidArgument
+from utils.rpc.skipped_orders import SkippedOrder, SkippedOrders
 
 FULFILMENT_TIMEOUT_S: Final = 15.0
 PAGE_SIZE_MAX: Final = 100
@@ -68,12 +73,15 @@ class OrderPage(msgspec.Struct, frozen=True):
 
     `is_partial` is True if addresses were compared only back to the position `compared_to`. Older orders then match
     only the exact spelling of a phone number. Pass `compared_to` as `before` to compare their addresses, too.
+
+    `skipped` has the orders that may belong on the page, but have met a bug. Show them.
     """
 
     orders: list[ShopRecord]
     before: int = 0
     is_partial: bool = False
     compared_to: int = 0
+    skipped: tuple[SkippedOrder, ...] = ()
 
 
 class OrderOutcome(msgspec.Struct, frozen=True):
@@ -96,9 +104,12 @@ def resolve_order_id(shop: Shop, reference: str) -> str:
         return text
     if parts := _DOCUMENT.fullmatch(text):
         number = document_number("-".join(filter(None, parts.groups()[:3])).upper(), int(parts[4]))
-        if not (found := find_orders(shop, OrderFilter(document=number), count=1).orders):
-            raise NotFoundError(f"no invoice or credit note has the number {number}")
-        return found[0].order_id
+        page = find_orders(shop, OrderFilter(document=number), count=1)
+        if page.orders:
+            return page.orders[0].order_id
+        if page.skipped:
+            raise ShopError(f"{number} was not found, but {page.skipped[0]}")
+        raise NotFoundError(f"no invoice or credit note has the number {number}")
     digits = spelling.compact(re.sub(r"^(order)?\s*(no\b|nr\b|number|#)?[\s.:#]*", "", text))
     if (position := position_of(digits)) is None:
         if re.fullmatch(r"[0-9]{3,18}", digits):
@@ -110,12 +121,14 @@ def resolve_order_id(shop: Shop, reference: str) -> str:
 def id_at(connection: ClusterConnection, position: int) -> str:
     """Returns the id of the order whose number has this position. Raises NotFoundError."""
     request = ListOrdersRequest(after=position - 1, count=1, sought_position=position)
-    page = connection.run(
-        connection.queue_stub(FulfilmentServiceStub).ListOrders, request, timeout=FULFILMENT_TIMEOUT_S
-    )
-    if not page.orders or page.orders[0].position != position:
-        raise NotFoundError(f"no order has the number {order_number(position)}")
-    return page.orders[0].order_id
+    skipped = SkippedOrders()
+    list_page = _skipping(connection.queue_stub(FulfilmentServiceStub), skipped)
+    page = connection.run(list_page, request, timeout=FULFILMENT_TIMEOUT_S)
+    found: list[AnyOrder] = [*page.orders, *skipped]
+    for order in found:
+        if order.position == position:
+            return order.order_id
+    raise NotFoundError(f"no order has the number {order_number(position)}")
 
 
 def get_order(shop: Shop, order_id: str) -> ShopRecord:
@@ -142,10 +155,13 @@ def iter_orders(
     bill_states: Collection[BillState] = (),
     entries_ms: tuple[int, int] = (0, 0),
     has_committed_copies: bool = False,
+    skipped: SkippedOrders | None = None,
 ) -> Iterator[ShopRecord]:
     """Yields orders, oldest first, fetching one page at a time. The lab's orders count, except on a packing list.
 
     `entries_ms` selects the orders that have an entry from its first time on, and before its second.
+
+    An order that meets a bug raises an error, unless the caller passes `skipped` and then shows those orders.
     """
     request = ListOrdersRequest(
         packing_list=packing_list, bill_states=bill_states, has_committed_copies=has_committed_copies
@@ -153,7 +169,7 @@ def iter_orders(
     request.entries_from_ms, request.entries_before_ms = entries_ms
     if packing_list:
         request.from_lab = False
-    return _all(shop, request)
+    return _all(shop, request, lambda _: True, skipped)
 
 
 def list_orders(shop: Shop, wanted: OrderFilter, time_zone: str = "") -> list[ShopRecord]:
@@ -166,12 +182,17 @@ def list_orders(shop: Shop, wanted: OrderFilter, time_zone: str = "") -> list[Sh
 
 
 def iter_matching(
-    shop: Shop, wanted: OrderFilter, time_zone: str = "", *, page_size: int = PAGE_SIZE_MAX
+    shop: Shop,
+    wanted: OrderFilter,
+    time_zone: str = "",
+    *,
+    page_size: int = PAGE_SIZE_MAX,
+    skipped: SkippedOrders | None = None,
 ) -> Iterator[ShopRecord]:
-    """Yields the orders of `list_orders`, and keeps only one page of them in memory."""
+    """Yields the orders of `list_orders`, with only one page of them in memory. See `iter_orders` for `skipped`."""
     request = _request(shop, wanted, time_zone)
     request.count = page_size
-    return filter(_person_matcher(shop, wanted), _all(shop, request))
+    return _all(shop, request, _person_matcher(shop, wanted), skipped)
 
 
 def find_orders(shop: Shop, wanted: OrderFilter, *, time_zone: str = "", before: int = 0, count: int = 50) -> OrderPage:
@@ -186,13 +207,14 @@ def find_orders(shop: Shop, wanted: OrderFilter, *, time_zone: str = "", before:
     request.count = 0 if request.or_with_address else count + 1
     found: list[ShopRecord] = []
     deadline = time.monotonic() + _SEARCH_TIMEOUT_S
+    skipped = SkippedOrders()
     compared = 0
     compared_to = 0
     while True:
-        page = shop.run(shop.fulfilment.ListOrders, request, timeout=FULFILMENT_TIMEOUT_S)
-        found += filter(matches, map(shop.record_of, page.orders))
+        page = shop.run(_skipping(shop.fulfilment, skipped), request, timeout=FULFILMENT_TIMEOUT_S)
+        found += _matching(shop, page, matches, skipped)
         if len(found) > count or not page.next:
-            return _page(found, count, compared_to=compared_to, is_last=not page.next)
+            return replace(_page(found, count, compared_to=compared_to, is_last=not page.next), skipped=tuple(skipped))
         if time.monotonic() > deadline:
             raise UnavailableError("the search takes too long just now: try again in a few minutes")
         request.before = page.next
@@ -213,7 +235,8 @@ def count_orders(shop: Shop, filters: Mapping[str, OrderFilter], limit: int, tim
     request = CountOrdersRequest(filters=requests, limit=limit)
     counts = dict(shop.run(shop.fulfilment.CountOrders, request, timeout=FULFILMENT_TIMEOUT_S).counts)
     for name in filters.keys() - counts.keys():
-        counts[name] = sum(1 for _ in itertools.islice(iter_matching(shop, filters[name], time_zone), limit))
+        found = iter_matching(shop, filters[name], time_zone, skipped=SkippedOrders())
+        counts[name] = sum(1 for _ in itertools.islice(found, limit))
     return counts
 
 
@@ -231,9 +254,46 @@ def _page(found: list[ShopRecord], count: int, *, compared_to: int = 0, is_last:
     return OrderPage(shown, 0 if is_last and len(shown) == len(found) else end, compared_to > 0, compared_to)
 
 
-def _all(shop: Shop, request: ListOrdersRequest) -> Iterator[ShopRecord]:
-    for page in shop.pages(shop.fulfilment.ListOrders, request, "after", FULFILMENT_TIMEOUT_S):
-        yield from map(shop.record_of, page.orders)
+def _all(
+    shop: Shop, request: ListOrdersRequest, matches: Callable[[ShopRecord], bool], skipped: SkippedOrders | None
+) -> Iterator[ShopRecord]:
+    if skipped is None:
+        for page in shop.pages(shop.fulfilment.ListOrders, request, "after", FULFILMENT_TIMEOUT_S):
+            yield from filter(matches, map(shop.record_of, page.orders))
+    else:
+        for page in shop.pages(_skipping(shop.fulfilment, skipped), request, "after", FULFILMENT_TIMEOUT_S):
+            yield from _matching(shop, page, matches, skipped)
+
+
+def _skipping(
+    fulfilment: FulfilmentServiceStub, skipped: SkippedOrders
+) -> UnaryMethod[ListOrdersRequest, ListOrdersResponse]:
+    """Returns a ListOrders that adds the orders that meet a bug in the queue to `skipped`."""
+
+    async def list_page(request: ListOrdersRequest, *, timeout: float) -> ListOrdersResponse:
+        try:
+            return await fulfilment.ListOrders(request, timeout=timeout)
+        except Internal as bug:
+            # The previous release refuses a request with this field, so it is set only when it is needed.
+            request.may_skip = True
+            try:
+                page = await fulfilment.ListOrders(request, timeout=timeout)
+            except InvalidArgument:
+                raise bug from None
+            finally:
+                request.may_skip = False
+        for order in page.skipped:
+            skipped.add(SkippedOrder(order.order_id, order.position, order.cause))
+        return page
+
+    return list_page
+
+
+def _matching(
+    shop: Shop, page: ListOrdersResponse, matches: Callable[[ShopRecord], bool], skipped: SkippedOrders
+) -> list[ShopRecord]:
+    records = skipped.map(shop.record_of, page.orders, ShopRecord)
+    return [record for record in records if skipped.matches(matches, record)]
 
 
 def _request(shop: Shop, wanted: OrderFilter, time_zone: str) -> ListOrdersRequest:

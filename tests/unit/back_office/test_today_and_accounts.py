@@ -16,13 +16,15 @@ from bookstore.back_office import context
 from bookstore.back_office.pages import today
 from bookstore.shop.books import browsing, catalogue
 from bookstore.shop.checks import health
+from bookstore.shop.rules import convert
 from bookstore.shop.rules.billing import bill_events as events
 from bookstore.shop.rules.changes.fulfilment import Pack
 from bookstore.shop.rules.record.bill import RefundState
-from bookstore.shop.sales import reports
+from bookstore.shop.sales import order_facts, reports
 from tests.support.back_office.local_office import LocalOffice
 from tests.support.bookstore.local_queue import ADA, NOW_MS
 from tests.support.order_queue import words
+from tests.support.order_queue.one_bug import bug_in
 from tests.support.wording import Containing
 from utils.domain.order import IN_SHOP, BillTerms, PricedItem, Reason
 from utils.rpc.errors import Unavailable
@@ -230,3 +232,23 @@ def test_today_says_why_a_demonstration_has_no_postgresql(
     assert "PostgreSQL 15 lacks pgvector." in office.get("/office/").text
     stand_in.end()
     assert "pgvector" not in office.get("/office/").text
+
+
+@pytest.mark.parametrize(
+    ("path", "owner", "name"),
+    [
+        ("/office/", convert, "record_to_proto"),
+        ("/office/", order_facts, "problems"),
+        ("/office/orders/", convert, "record_to_proto"),
+        ("/office/orders/", order_facts, "origin"),
+    ],
+)
+def test_a_list_names_an_order_that_meets_a_bug_and_shows_the_others(
+    office: LocalOffice, path: str, owner: Any, name: str
+) -> None:
+    broken, other = office.queue.paid_order(), office.queue.paid_order()
+    with bug_in(owner, name, office.queue.record(broken).order_id):
+        page = office.get(path)
+    assert page.status == 200
+    assert page.text.count(f"Order {broken} cannot be shown") == 1
+    assert other in page.text

@@ -6,10 +6,11 @@ from typing import Protocol
 import msgspec
 
 from order_executor.retry_policy import step_timeout_s
-from utils.clocks.history import EventHistory
+from utils.clocks.history import ORDER_EXECUTOR, EventHistory
 from utils.pb import refund_pb2
 from utils.pb.refund_pb2_grpc import RefundServiceStub
 from utils.rpc.cluster import ClusterChannel
+from utils.rpc.skipped_orders import SkippedOrders
 from utils.two_phase_commit.messages import Compensation
 from utils.wire import convert
 
@@ -36,15 +37,18 @@ class RefundQueue(Protocol):
 class RefundQueueClient:
     def __init__(self, channel: ClusterChannel) -> None:
         self._refunds = RefundServiceStub(channel)
+        # The queue would return these refunds immediately, so they sit out one poll.
+        self._skipped = SkippedOrders(ORDER_EXECUTOR)
 
     async def poll_refunds(
         self, held_order_ids: Sequence[str], max_refunds: int, wait_s: float
     ) -> Sequence[UnfinishedRefund]:
         request = refund_pb2.PollRefundsRequest(
-            held_order_ids=held_order_ids, max_refunds=max_refunds, wait_ms=int(wait_s * 1_000)
+            held_order_ids=[*held_order_ids, *self._skipped.by_id], max_refunds=max_refunds, wait_ms=int(wait_s * 1_000)
         )
         response = await self._refunds.PollRefunds(request, timeout=wait_s + step_timeout_s())
-        return [_refund_from_proto(message) for message in response.refunds]
+        self._skipped = SkippedOrders(ORDER_EXECUTOR)
+        return self._skipped.map(_refund_from_proto, response.refunds, UnfinishedRefund)
 
     async def complete_refund(self, order_id: str, refund_code: str, history: EventHistory) -> None:
         request = refund_pb2.CompleteRefundRequest(order_id=order_id, refund_code=refund_code, story=history)

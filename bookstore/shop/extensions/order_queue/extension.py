@@ -67,9 +67,9 @@ class ShopExtension(Extension):
         yield keep_running(stay_live, self._replica)
         if marker := live_marker():
             yield keep_running(self._mark_when_live, marker)
-        yield self._outbox.keep_expiring()
+        yield keep_running(self._outbox.keep_expiring)
         if config.database_url and config.personal_data_days:
-            yield Eraser(self._replica).run(config.personal_data_days)
+            yield keep_running(Eraser(self._replica).run, config.personal_data_days)
 
     async def _mark_when_live(self, marker: Path) -> None:
         """Creates the marker once the queue has applied SetLive. The settings go live only after that command."""

@@ -1,6 +1,7 @@
 """The shop's queries of the completed orders in PostgreSQL. record_search.py has the SQL of the searches."""
 
 import asyncio
+import enum
 from collections.abc import Collection, Mapping, Sequence
 from typing import Any, Final
 
@@ -15,7 +16,9 @@ from bookstore.shop.rules.record.entries import EntrySum
 from bookstore.shop.rules.record.shop_record import ShopRecord
 from order_queue.records.record_store import INCARNATION, STORE_ERRORS, TIMEOUT_S, RecordStore
 from order_queue.records.rows import BATCH, Row, as_batch
+from utils.identity.permissions import ORDER_QUEUE
 from utils.observe.logging import get_logger
+from utils.rpc.skipped_orders import SkippedOrder, SkippedOrders, of_type
 from utils.runtime.tasks import Tasks
 from utils.storage import postgres
 
@@ -76,6 +79,13 @@ _BEGIN_SUM: Final = (
 )
 
 
+class _Progress(enum.Enum):
+    DONE = enum.auto()
+    MORE = enum.auto()
+    # Only rows that meet a bug are left. Searches then do without the derived columns, and sums fail.
+    STUCK = enum.auto()
+
+
 class CommittedSums(msgspec.Struct, frozen=True):
     """The copies that the recorded orders hold, by book key. See bookstore/shop/rules/orders/copies.py."""
 
@@ -101,10 +111,11 @@ class ShopRecordStore(RecordStore):
         # The position after which the next search for discount codes begins.
         self._codes_after = 0
 
-    async def find(self, wanted: RecordFilter, count: int) -> list[ShopRecord]:
+    async def find(self, wanted: RecordFilter, count: int) -> list[ShopRecord | SkippedOrder]:
         """Returns the first `count` matching records by position, and any that tie with the last one.
 
         While the rows of an earlier version are being derived, the result also has records that do not match.
+        A row that cannot be converted keeps its place as a SkippedOrder.
         """
         # Nearly always all rows are derived, so the search shares a round trip with that check.
         underived, rows = await asyncio.gather(
@@ -112,7 +123,7 @@ class ShopRecordStore(RecordStore):
         )
         if underived:
             rows = await search.find(self._read, wanted, count, is_derived=await self._derive())
-        return [SHOP_ROWS.record_of(row) for row in rows]
+        return [_record_or_skipped(row) for row in rows]
 
     async def counts(self, filters: Mapping[str, RecordFilter], limit: int, excluding: Sequence[str]) -> dict[str, int]:
         """Counts each filter's orders up to `limit`, without those in `excluding`. Omits a count that is not exact."""
@@ -206,27 +217,42 @@ class ShopRecordStore(RecordStore):
     async def _derive(self) -> bool:
         """Derives a batch of rows, and returns True if none is left. The rest is derived in the background."""
         if not self._deriving:
-            if await self._pool.run(_derive_batch, TIMEOUT_S):
+            progress = await self._pool.run(_derive_batch, TIMEOUT_S)
+            if progress is _Progress.DONE:
                 return True
-            if not self._deriving:
+            if progress is _Progress.MORE and not self._deriving:
                 self._deriving.start(self._derive_all())
         return False
 
     async def _derive_all(self) -> None:
         try:
-            while not await self._pool.run(_derive_batch, TIMEOUT_S):
+            while await self._pool.run(_derive_batch, TIMEOUT_S) is _Progress.MORE:
                 pass
         except STORE_ERRORS as error:
             log.warning("cannot prepare old orders for searches; the next search continues", error=str(error))
 
 
-async def _derive_batch(connection: postgres.Connection) -> bool:
-    """Fills the search columns of rows that an earlier version wrote. Returns True if no such row is left."""
+def _record_or_skipped(row: Row) -> ShopRecord | SkippedOrder:
+    skipped = SkippedOrders(ORDER_QUEUE)
+    with skipped.on_bug(row["order_id"], row["position"]):
+        record = of_type(ShopRecord, SHOP_ROWS.record_of(row))
+    return skipped.by_id[row["order_id"]] if skipped else record
+
+
+async def _derive_batch(connection: postgres.Connection) -> _Progress:
+    """Fills the search columns of rows that an earlier version wrote."""
     cursor = await connection.execute(_UNDERIVED, (_DERIVE_BATCH,), prepare=False)
     rows = await cursor.fetchall()
-    if rows:
-        await connection.execute(_DERIVE, (as_batch([_derived(row) for row in rows]),), prepare=False)
-    return len(rows) < _DERIVE_BATCH
+    skipped = SkippedOrders(ORDER_QUEUE)
+    derived = []
+    for row in rows:
+        with skipped.on_bug(row["order_id"], row["position"]):
+            derived.append(_derived(row))
+    if derived:
+        await connection.execute(_DERIVE, (as_batch(derived),), prepare=False)
+    if derived and len(rows) == _DERIVE_BATCH:
+        return _Progress.MORE
+    return _Progress.STUCK if skipped else _Progress.DONE
 
 
 def _derived(row: Row) -> Row:

@@ -9,6 +9,7 @@ from bookstore.shop.rules.orders.order_status import is_due_before, status_of
 from bookstore.shop.rules.record.shop_record import ShopRecord
 from utils.domain import spelling
 from utils.domain.lab_orders import is_lab_order
+from utils.domain.order_record import AnyOrder
 
 
 class RecordFilter(msgspec.Struct, frozen=True):
@@ -49,7 +50,7 @@ class RecordFilter(msgspec.Struct, frozen=True):
         needs_copies = self.packing_list or self.has_committed_copies
         return self.status in ("", "pending") and not (self.lists or needs_bill or needs_entry or needs_copies)
 
-    def rank(self, record: ShopRecord) -> int:
+    def rank(self, record: AnyOrder) -> int:
         """The key by which the list is sorted."""
         return -record.position if self.newest_first else record.position
 

@@ -6,7 +6,6 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final
 
 import msgspec
-import psycopg
 import pytest
 from msgspec.structs import replace
 from psycopg.types.json import Json
@@ -21,6 +20,7 @@ from tests.faults.system.world.loop import current_process
 from tests.faults.system.world.network import Network
 from tests.faults.system.world.releases import CURRENT, Release
 from utils.pb.witness_pb2 import KnownOrder, Marks
+from utils.rpc.skipped_orders import of_type
 
 POSTGRES: Final = "PostgreSQL"
 _RETRANSMISSION_S: Final = 0.5
@@ -154,11 +154,8 @@ class Postgres:
 
 def _with_rows(store: RecordStore, records: Sequence[ShopRecord]) -> list[ShopRecord]:
     """Runs the real conversion, and returns the records for which PostgreSQL would get a row."""
-    # A bug may return anything. PostgreSQL takes None for a batch without rows.
-    batch: object = store._rows.batch_of(records)
-    if not isinstance(batch, Json | None):
-        raise psycopg.errors.UndefinedFunction("json_populate_recordset takes only JSON")
-    rows = msgspec.json.decode(msgspec.json.encode(batch.obj)) if batch is not None else []
+    batch = of_type(Json, store._rows.batch_of(records))
+    rows = msgspec.json.decode(msgspec.json.encode(batch.obj))
     order_ids = {row["order_id"] for row in rows}
     return [record for record in records if record.order_id in order_ids]
 

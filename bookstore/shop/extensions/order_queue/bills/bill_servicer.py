@@ -17,12 +17,15 @@ from order_queue import validation
 from order_queue.replica import RecordLost, poll_deadline
 from order_queue.wakeups import loop_time
 from utils.etcd.config import OPEN_ETCD
+from utils.identity.permissions import ORDER_QUEUE
 from utils.observe.counters import count
 from utils.observe.logging import get_logger
 from utils.pb import billing_pb2 as pb, billing_pb2_grpc
+from utils.pb.order_queue_pb2 import OrderRecord
 from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import FailedPrecondition, Internal, NotFound, Unavailable
 from utils.rpc.mirror import fields_of, struct_from_proto
+from utils.rpc.skipped_orders import SkippedOrders, of_type
 from utils.wire.convert import onward_clock_to_proto
 
 log = get_logger()
@@ -84,7 +87,13 @@ class BillServicer(ShopServicer, billing_pb2_grpc.BillServiceServicer):
             return self._machine.work.steps.items() if leaders == self._scheduled_for else ()
 
         taken = await self._schedule.take(jobs, tasks_max, poll_deadline(request.wait_ms, context))
-        return pb.PollBillsResponse(tasks=[self._task(order_id, step) for order_id, step in taken])
+        response = pb.PollBillsResponse()
+        # A skipped step is tried again when its lease has ended.
+        skipped = SkippedOrders(ORDER_QUEUE)
+        for order_id, step in taken:
+            with skipped.on_bug(order_id):
+                response.tasks.append(self._task(order_id, step))
+        return response
 
     async def ReportBill(self, request: pb.ReportBillRequest, context: CallContext) -> pb.ReportBillResponse:
         order_id = validation.order_id(request.order_id)
@@ -141,7 +150,8 @@ class BillServicer(ShopServicer, billing_pb2_grpc.BillServiceServicer):
         record = self._machine.record(order_id)
         assert record is not None, "an order with a step is not evicted"
         clock = onward_clock_to_proto(record.history)
-        return pb.BillTask(record=self._replica.message_of(record), step=fields_of(step), clock=clock)
+        message = of_type(OrderRecord, self._replica.message_of(record))
+        return pb.BillTask(record=message, step=fields_of(step), clock=clock)
 
     async def _apply_report(self, order_id: str, event: bill_events.Report, context: CallContext) -> None:
         """The executor repeats a report while it gets Unavailable, and reads no further page meanwhile."""

@@ -11,11 +11,13 @@ from bookstore.shop.rules.changes.money import FinishRefund
 from bookstore.shop.rules.record.shop_record import ShopRecord
 from order_queue import validation
 from order_queue.replica import poll_deadline, remaining_s
+from utils.identity.permissions import ORDER_QUEUE
 from utils.observe.counters import count
 from utils.observe.logging import get_logger
 from utils.pb import refund_pb2 as pb, refund_pb2_grpc
 from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import FailedPrecondition, NotFound
+from utils.rpc.skipped_orders import SkippedOrders
 from utils.wire.convert import onward_clock_to_proto, packed_history_from_proto, priced_item_to_proto
 
 log = get_logger()
@@ -28,13 +30,19 @@ class RefundServicer(ShopServicer, refund_pb2_grpc.RefundServiceServicer):
         deadline = poll_deadline(request.wait_ms, context)
         # A leader that still replays its log would hand out refunds that are already complete.
         await self._replica.until_ready(context)
+        # The next poll tries a skipped refund again.
+        skipped = SkippedOrders(ORDER_QUEUE)
         while True:
             self._replica.leading_term()
+            excluded = held.union(skipped.by_id)
             unfinished = (
-                [] if self._wakeups.is_paused else self._machine.unfinished_refunds(refunds_max, excluding=held)
+                [] if self._wakeups.is_paused else self._machine.unfinished_refunds(refunds_max, excluding=excluded)
             )
-            if unfinished or (left_s := remaining_s(deadline)) <= 0:
-                return pb.PollRefundsResponse(refunds=[_unfinished(record) for record in unfinished])
+            refunds = skipped.map(_unfinished, unfinished, pb.UnfinishedRefund)
+            if unfinished and not refunds:
+                continue
+            if refunds or (left_s := remaining_s(deadline)) <= 0:
+                return pb.PollRefundsResponse(refunds=refunds)
             await self._wakeups.wait(REFUNDS, left_s)
 
     async def CompleteRefund(

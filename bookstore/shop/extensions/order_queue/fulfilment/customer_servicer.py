@@ -7,7 +7,8 @@ from order_queue import validation
 from utils.domain.order_result import OrderState
 from utils.pb import customer_pb2 as pb, customer_pb2_grpc
 from utils.rpc.dispatch import CallContext
-from utils.rpc.errors import NotFound
+from utils.rpc.errors import Internal, NotFound
+from utils.rpc.skipped_orders import SkippedOrder
 
 
 class CustomerServicer(ShopServicer, customer_pb2_grpc.CustomerServiceServicer):
@@ -27,5 +28,7 @@ class CustomerServicer(ShopServicer, customer_pb2_grpc.CustomerServiceServicer):
             found = await self._replica.archive.find(RecordFilter(after=position - 1, before=position + 1), 1)
         # A queue that has lost its data uses positions again. The earlier orders are then no longer its own.
         own = next((record for record in found if self._machine.is_evicted(record.order_id)), None)
+        if isinstance(own, SkippedOrder):
+            raise Internal(str(own), reported="true")
         # A change may have brought the order back into memory meanwhile.
         return self._machine.completed_at(position) or (own and self._machine.marked(own))

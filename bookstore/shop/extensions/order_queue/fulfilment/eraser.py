@@ -11,7 +11,9 @@ from bookstore.shop.extensions.order_queue.replica import ShopReplica
 from bookstore.shop.rules.changes.personal_data import EraseAll
 from order_queue.records.record_store import STORE_ERRORS
 from order_queue.replica import RecordLost
-from utils.rpc.errors import FailedPrecondition, Internal, ServiceError
+from utils.identity.permissions import ORDER_QUEUE
+from utils.rpc.errors import FailedPrecondition, ServiceError
+from utils.rpc.skipped_orders import SkippedOrders, ends_all_work
 from utils.runtime.retries import repeat
 
 _DAY_S: Final = 86_400.0
@@ -38,8 +40,9 @@ class Eraser:
         archive = self._replica.configured_archive
         assert archive is not None
         due = await archive.erasable(after_days * _DAY_S, _ORDERS_MAX, self._machine.test_below)
+        skipped = SkippedOrders(ORDER_QUEUE, passes=ends_all_work)
         for order_id in due:
-            # A lost record and a failed rule have their own alarms, and must not hold up the erasure of other orders.
+            # A lost record has its own alarm, and must not hold up the erasure of other orders.
             # An order that has changed since it was written to PostgreSQL may need its data again.
-            with contextlib.suppress(RecordLost, Internal, FailedPrecondition):
+            with skipped.on_bug(order_id), contextlib.suppress(RecordLost, FailedPrecondition):
                 await self._changer.change(order_id, EraseAll())

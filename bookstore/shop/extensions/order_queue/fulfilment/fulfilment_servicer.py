@@ -2,12 +2,14 @@
 
 Calls merge the orders that only the queue has with the records in PostgreSQL. The queue is read first, so an order that
 is written to PostgreSQL in between is not missed. If an order is in both places, the queue's record wins.
+
+An order that meets a bug fails the call, and the error names it. Only counts and a list with `may_skip` go on.
 """
 
 import asyncio
 import bisect
 from collections import Counter
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterator, Sequence
 from typing import Final, TypeVar
 
 from google.protobuf.unknown_fields import UnknownFieldSet
@@ -29,10 +31,13 @@ from order_queue import validation
 from order_queue.replica import now_ms
 from utils.domain import spelling
 from utils.domain.order import TEXT_LENGTH_MAX
+from utils.domain.order_record import AnyOrder
+from utils.identity.permissions import ORDER_QUEUE
 from utils.pb import fulfilment_pb2 as pb, fulfilment_pb2_grpc
 from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import InvalidArgument, Unavailable
 from utils.rpc.mirror import fields_of, struct_from_proto
+from utils.rpc.skipped_orders import SkippedOrder, SkippedOrders, of_type
 
 # This limit keeps a response below the message size limit. See validation.ORDER_BYTES_MAX.
 _LISTED_MAX: Final = 100
@@ -48,7 +53,13 @@ _Sums = TypeVar("_Sums", CommittedSums, EntrySums)
 
 class FulfilmentServicer(ShopServicer, fulfilment_pb2_grpc.FulfilmentServiceServicer):
     async def ListOrders(self, request: pb.ListOrdersRequest, context: CallContext) -> pb.ListOrdersResponse:
-        return await _list_orders(self._replica, request, context)
+        skipped = SkippedOrders(ORDER_QUEUE)
+        response = await _list_orders(self._replica, request, skipped, context)
+        if not request.may_skip:
+            skipped.require_none()
+        for order in skipped:
+            response.skipped.add(order_id=order.order_id, position=order.position, cause=order.cause)
+        return response
 
     async def GetOrders(self, request: pb.GetOrdersRequest, context: CallContext) -> pb.GetOrdersResponse:
         if len(request.order_ids) > _LISTED_MAX:
@@ -57,7 +68,10 @@ class FulfilmentServicer(ShopServicer, fulfilment_pb2_grpc.FulfilmentServiceServ
         await self._replica.confirm_leadership(context)
         # Concurrent reads of evicted orders share a round trip to PostgreSQL.
         records = filter(None, await asyncio.gather(*map(self._replica.read, order_ids)))
-        return pb.GetOrdersResponse(orders=[self._replica.message_of(record, with_delivery=True) for record in records])
+        skipped = SkippedOrders(ORDER_QUEUE)
+        orders = self._replica.messages_of(records, skipped, with_delivery=True)
+        skipped.require_none()
+        return pb.GetOrdersResponse(orders=orders)
 
     async def CountOrders(self, request: pb.CountOrdersRequest, context: CallContext) -> pb.CountOrdersResponse:
         if len(request.filters) > _FILTERS_MAX or not 1 <= request.limit <= _COUNTED_MAX:
@@ -70,8 +84,9 @@ class FulfilmentServicer(ShopServicer, fulfilment_pb2_grpc.FulfilmentServiceServ
             if not wanted.may_include_pending
         }
         unrecorded: Counter[str] = Counter()
+        skipped = SkippedOrders(ORDER_QUEUE)
         async for record in unarchived.completed():
-            unrecorded.update(name for name, wanted in filters.items() if wanted.includes(record))
+            unrecorded.update(name for name, wanted in filters.items() if skipped.matches(wanted.includes, record))
         archived = dict.fromkeys(filters, 0)
         if archive := self._replica.archive:
             counting = archive.counts(filters, request.limit, list(unarchived.read_ids))
@@ -115,9 +130,13 @@ class FulfilmentServicer(ShopServicer, fulfilment_pb2_grpc.FulfilmentServiceServ
         unarchived = await _unarchived(self._replica, context, with_pending=True)
         committed: Counter[str] = Counter()
         changing = await unarchived.pending_copies(wanted)
+        skipped = SkippedOrders(ORDER_QUEUE)
         async for record in unarchived.completed():
-            committed.update(committed_copies(record))
-            changing.update(changing_copies(record))
+            if not wanted or any(item.book_key in wanted for item in record.items):
+                with skipped.on_bug(record.order_id, record.position):
+                    committed.update(of_type(dict, committed_copies(record)))
+                    changing.update(of_type(dict, changing_copies(record)))
+        skipped.require_none()
         # One book more than a page shows whether another page follows.
         count = _SUMMED_MAX + 1
         counted_ids = list(unarchived.read_ids)
@@ -144,11 +163,11 @@ class FulfilmentServicer(ShopServicer, fulfilment_pb2_grpc.FulfilmentServiceServ
         # A pending order has no entries.
         unarchived = await _unarchived(self._replica, context, with_pending=False)
         sums: list[EntrySum] = []
+        skipped = SkippedOrders(ORDER_QUEUE)
         async for record in unarchived.completed():
-            for entry in entries_of(record):
-                if boundaries[0] <= entry.at_ms < boundaries[-1]:
-                    period = bisect.bisect_right(boundaries, entry.at_ms) - 1
-                    sums.append(sum_of(record, entry, period))
+            with skipped.on_bug(record.order_id, record.position):
+                sums += _entry_sums(record, boundaries)
+        skipped.require_none()
         archived = await self._complete_sums(lambda store: store.entry_sums(boundaries, list(unarchived.read_ids)))
         if archived is not None:
             sums += archived.sums
@@ -173,25 +192,37 @@ class FulfilmentServicer(ShopServicer, fulfilment_pb2_grpc.FulfilmentServiceServ
         return sums
 
 
+def _entry_sums(record: ShopRecord, boundaries: list[int]) -> Iterator[EntrySum]:
+    for entry in entries_of(record):
+        if boundaries[0] <= entry.at_ms < boundaries[-1]:
+            period = bisect.bisect_right(boundaries, entry.at_ms) - 1
+            yield sum_of(record, entry, period)
+
+
 async def _list_orders(
-    replica: ShopReplica, request: pb.ListOrdersRequest, context: CallContext
+    replica: ShopReplica, request: pb.ListOrdersRequest, skipped: SkippedOrders, context: CallContext
 ) -> pb.ListOrdersResponse:
     """Returns one page. Raises InvalidArgument, NotLeader or Unavailable."""
     if request.sought_position:
         await replica.confirm_leadership(context)
         if record := replica.machine.completed_at(request.sought_position):
-            return pb.ListOrdersResponse(orders=[replica.message_of(record, with_delivery=True)])
+            return pb.ListOrdersResponse(orders=replica.messages_of([record], skipped, with_delivery=True))
     wanted = _filter(request)
     count = min(request.count or _LISTED_MAX, _LISTED_MAX)
     unarchived = await _unarchived(replica, context, with_pending=wanted.may_include_pending)
     wanted = replace(wanted, test_below=replica.machine.test_below)
     # One order more than a page shows whether another page follows.
-    found = await unarchived.find(wanted, count + 1)
+    found = await unarchived.find(wanted, count + 1, skipped)
 
     archive = replica.archive
     archived = await _from_postgres(replica, archive.find(wanted, count)) if archive else []
-    current = [replica.machine.marked(record) for record in archived if record.order_id not in unarchived.read_ids]
-    found += filter(wanted.includes, current)
+    for stored in archived:
+        if stored.order_id in unarchived.read_ids:
+            continue
+        if isinstance(stored, SkippedOrder):
+            skipped.add(stored)
+        elif skipped.matches(wanted.includes, record := replica.machine.marked(stored)):
+            found.append(record)
     found.sort(key=wanted.rank)
 
     last = _end_of_page(wanted, count, found, archived)
@@ -200,7 +231,7 @@ async def _list_orders(
         times = await _from_postgres(replica, archive.recorded_times(undated))
         page = [replace(record, recorded_at_ms=times.get(record.order_id, 0)) for record in page]
     return pb.ListOrdersResponse(
-        orders=[replica.message_of(record, with_delivery=True) for record in page],
+        orders=replica.messages_of(page, skipped, with_delivery=True),
         next=last.position if last else 0,
     )
 
@@ -217,10 +248,10 @@ async def _unarchived(replica: ShopReplica, context: CallContext, *, with_pendin
 
 
 def _end_of_page(
-    wanted: RecordFilter, count: int, found: list[ShopRecord], archived: list[ShopRecord]
-) -> ShopRecord | None:
+    wanted: RecordFilter, count: int, found: list[ShopRecord], archived: Sequence[AnyOrder]
+) -> AnyOrder | None:
     """Returns the order after which the next page begins, or None on the last page."""
-    ends: list[ShopRecord] = []
+    ends: list[AnyOrder] = []
     if len(archived) >= count:
         # PostgreSQL may have more rows, so the merged page must not go past its last one.
         ends.append(archived[-1])

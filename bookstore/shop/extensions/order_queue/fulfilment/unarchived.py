@@ -15,6 +15,7 @@ from bookstore.shop.rules.orders.order_filter import RecordFilter
 from bookstore.shop.rules.record.shop_record import ShopRecord
 from utils.domain.order_record import OrderRecord
 from utils.rpc.errors import Unavailable
+from utils.rpc.skipped_orders import SkippedOrders
 
 # Every call decodes all unrecorded orders. With more than this, lists would slow down the recorder's catching up.
 _UNRECORDED_MAX: Final = 2_000
@@ -49,11 +50,11 @@ class UnarchivedOrders:
             if number % _COMPLETED_SLICE == 0:
                 await asyncio.sleep(0)
 
-    async def find(self, wanted: RecordFilter, count: int) -> list[ShopRecord]:
-        """Returns the first `count` matching orders."""
-        found = await self._find_pending(wanted, count)
+    async def find(self, wanted: RecordFilter, count: int, skipped: SkippedOrders) -> list[ShopRecord]:
+        """Returns the first `count` matching orders. One for which the filter meets a bug is added to `skipped`."""
+        found = await self._find_pending(wanted, count, skipped)
         async for record in self.completed():
-            if wanted.includes(record):
+            if skipped.matches(wanted.includes, record):
                 bisect.insort(found, record, key=wanted.rank)
                 del found[count:]
         return found
@@ -70,11 +71,11 @@ class UnarchivedOrders:
                 await asyncio.sleep(0)
         return copies
 
-    async def _find_pending(self, wanted: RecordFilter, count: int) -> list[ShopRecord]:
+    async def _find_pending(self, wanted: RecordFilter, count: int, skipped: SkippedOrders) -> list[ShopRecord]:
         found: list[ShopRecord] = []
         for number, pending in enumerate(self._pending_in_range(wanted), 1):
             record = self._machine.marked(pending)
-            if wanted.includes(record):
+            if skipped.matches(wanted.includes, record):
                 self.read_ids.add(record.order_id)
                 found.append(record)
                 if len(found) == count:

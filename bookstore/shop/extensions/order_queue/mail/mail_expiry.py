@@ -11,7 +11,9 @@ from bookstore.shop.extensions.order_queue.mail.mail_status import Job
 from bookstore.shop.rules.record.mail import MailState
 from order_queue.records.record_store import STORE_ERRORS, RecordStore
 from order_queue.wakeups import loop_time
+from utils.identity.permissions import ORDER_QUEUE
 from utils.observe.logging import get_logger
+from utils.rpc.skipped_orders import SkippedOrders
 
 log = get_logger()
 
@@ -37,12 +39,14 @@ class MailExpiry:
         now = loop_time()
         seen_at: dict[int, float] = {}
         found: list[Job] = []
+        skipped = SkippedOrders(ORDER_QUEUE)
         for count, order_id in enumerate(list(self._machine.work.next_mails), 1):
             if order_id in self._machine.work.next_mails:
                 index = self._machine.changed_index(order_id)
                 seen_at[index] = self._seen_at.get(index, now)
                 if index <= old_index or now - seen_at[index] >= WAIT_S_MAX:
-                    found += self._waiting(order_id)
+                    with skipped.on_bug(order_id):
+                        found += self._waiting(order_id)
             if count % _BATCH == 0:
                 await asyncio.sleep(0)
         self._seen_at = seen_at

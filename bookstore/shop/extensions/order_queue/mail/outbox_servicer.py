@@ -15,10 +15,12 @@ from bookstore.shop.rules.record.mail import Mail, MailState
 from order_queue import validation
 from order_queue.replica import poll_deadline, remaining_s
 from order_queue.wakeups import loop_time
+from utils.identity.permissions import ORDER_QUEUE
 from utils.observe.logging import get_logger
 from utils.pb import outbox_pb2 as pb, outbox_pb2_grpc
 from utils.rpc.dispatch import CallContext
-from utils.rpc.errors import FailedPrecondition, Internal, InvalidArgument, NotFound, ServiceError
+from utils.rpc.errors import FailedPrecondition, InvalidArgument, NotFound, ServiceError
+from utils.rpc.skipped_orders import SkippedOrders, ends_all_work
 from utils.runtime.retries import repeat
 
 log = get_logger()
@@ -64,10 +66,13 @@ class OutboxServicer(ShopServicer, outbox_pb2_grpc.OutboxServiceServicer):
         await self._expire()
         self._reserve_earlier_leases()
         response = pb.PollMailResponse()
+        # A skipped message is tried again when its lease has ended.
+        skipped = SkippedOrders(ORDER_QUEUE)
         for order_id, number in await self._schedule.take(jobs, mails_max, poll_deadline(request.wait_ms, context)):
             record = self._machine.record(order_id)
             assert record is not None, "an order with waiting email is not evicted"
-            response.mails.add(record=self._replica.message_of(record, with_delivery=True), number=number)
+            for message in self._replica.messages_of([record], skipped, with_delivery=True):
+                response.mails.add(record=message, number=number)
         return response
 
     async def ReportMail(self, request: pb.ReportMailRequest, context: CallContext) -> pb.ReportMailResponse:
@@ -129,13 +134,14 @@ class OutboxServicer(ShopServicer, outbox_pb2_grpc.OutboxServiceServicer):
             if remaining_s(self._expire_at) > 0:
                 return
             expire_at = loop_time() + _EXPIRY_INTERVAL_S
-            for job in await self._expiry.expired():
-                try:
-                    await self._finish(job, MailState.UNDELIVERABLE, None)
-                except Internal:
-                    # Each poll expires email first, so one order would block the whole outbox.
-                    continue
-                log.warning("email is undeliverable", order_id=job[0], mail=job[1], why="it has waited for seven days")
+            # Each poll expires email first, so one order would otherwise block the whole outbox.
+            skipped = SkippedOrders(ORDER_QUEUE, passes=ends_all_work)
+            for order_id, number in await self._expiry.expired():
+                with skipped.on_bug(order_id):
+                    await self._finish((order_id, number), MailState.UNDELIVERABLE, None)
+                    log.warning(
+                        "email is undeliverable", order_id=order_id, mail=number, why="it has waited for seven days"
+                    )
             self._expire_at = expire_at
 
     def _note_refusal(self, job: Job, refusal: pb.MailRefusal) -> None:

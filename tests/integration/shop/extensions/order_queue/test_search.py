@@ -17,12 +17,12 @@ from msgspec.structs import replace
 
 from bookstore.shop.connection import Shop
 from bookstore.shop.customers import CustomerData
-from bookstore.shop.errors import InvalidInputError, UnavailableError
+from bookstore.shop.errors import InvalidInputError, ShopError, UnavailableError
 from bookstore.shop.extensions.order_queue import commands, record_search, record_store
 from bookstore.shop.extensions.order_queue.fulfilment.fulfilment_servicer import FulfilmentServicer
 from bookstore.shop.extensions.order_queue.record_store import ShopRecordStore
 from bookstore.shop.extensions.order_queue.replica import ShopReplica
-from bookstore.shop.extensions.order_queue.rows import SHOP_ROWS
+from bookstore.shop.extensions.order_queue.rows import SHOP_ROWS, ShopRowFormat
 from bookstore.shop.rules.accounts.sales import Sales
 from bookstore.shop.rules.billing import bill_events as events, bookings
 from bookstore.shop.rules.changes.customer import Withdraw
@@ -40,11 +40,13 @@ from order_queue.records.record_store import RecordStore
 from tests.support.bookstore.local_queue import ADA, KEY, LAB_BOOK, NOW_MS, LocalQueue
 from tests.support.order_queue import words
 from tests.support.order_queue.harness import Context
+from tests.support.order_queue.one_bug import bug_in
 from tests.support.postgres import PostgresServer
 from tests.support.waiting import eventually
 from utils.domain.order import BillTerms, Customer, PricedItem, Reason, Seller
 from utils.domain.order_number import order_number
 from utils.pb import fulfilment_pb2 as pb
+from utils.rpc.skipped_orders import SkippedOrders
 from utils.settings.schema import ShopSettings
 
 DAY, DAY_MS = date(2030, 3, 17), 86_400_000
@@ -476,3 +478,21 @@ def test_a_list_dates_a_rejection_without_changing_its_stored_record(
     # An evicted record returns to the replicated log when it is changed.
     stored = history.shop.run(history.store.read, listed.order_id)
     assert stored == history.queue.harness.machine.record(listed.order_id)
+
+
+@pytest.mark.parametrize("is_derived", [True, False])
+def test_a_row_that_meets_a_bug_is_named_and_the_other_orders_are_found(
+    history: History, postgres: PostgresServer, is_derived: bool
+) -> None:
+    history.record()
+    if not is_derived:
+        postgres.sql("UPDATE order_records SET derived_index = NULL, status = NULL")
+    wanted, broken = OrderFilter(state="unpaid"), history.queue.harness.records[history.ids["overdue"]]
+    with bug_in(ShopRowFormat, "record_of", broken.order_id):
+        skipped = SkippedOrders()
+        others = list(orders.iter_matching(history.shop, wanted, page_size=1, skipped=skipped))
+        assert [order.number for order in skipped] == [broken.number]
+        with pytest.raises(ShopError, match=f"order {broken.number} cannot be read"):
+            orders.list_orders(history.shop, wanted)
+    found = history.names(orders.list_orders(history.shop, wanted))
+    assert found.split() == [history.names(others[:1]), "overdue", *history.names(others[1:]).split()]
