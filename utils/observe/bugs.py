@@ -11,6 +11,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
+from utils.observe import log_order
 from utils.source import PACKAGES, ROOT
 
 RECENT_MINUTES: Final = 5
@@ -35,12 +36,15 @@ _last_seen: dict[str, _Sighting] = {}
 
 
 def record(error: BaseException, order_id: str = "") -> None:
-    """Ignores an exception that has passed through none of the shop's code. Any thread may call this."""
+    """Ignores an exception that has passed through none of the shop's code. Any thread may call this.
+
+    Without an `order_id`, the order is looked up in the traceback.
+    """
     if isinstance(error, BaseExceptionGroup):
         for member in error.exceptions:
             record(member, order_id)
     elif not is_reported(error) and _innermost_own_place(error):
-        _note(describe(error), order_id)
+        _note(describe(error), order_id or log_order.order_of(error))
 
 
 def record_at(kind: str, place: str) -> None:
