@@ -222,11 +222,11 @@ class DatabaseMachine:
         copy.executors.decisions = self.executors.decisions.copy_with(order_ids)
         copy.keyspace.overlay(self.keyspace)
         copy.apply(1, command)
-        stored = copy.keyspace.stored
         # Only what the command has written is read back.
         copy.keyspace.stored = written
-        self.check_snapshot(copy.snapshot())
-        copy.keyspace.stored = stored
+        copy.restore(copy.snapshot())
+        for stored in written.values():
+            stock_history.unpack(stored.history)
         # An abort can enter the log before this command is applied, and its own dry run then finds no hold.
         copy._apply(Decide(tuple(Decision(attempt, commit=False) for attempt in copy.records.in_doubt)))
 
@@ -307,7 +307,7 @@ class DatabaseMachine:
     def is_committed(self, order_id: str, position: int) -> bool:
         """Returns whether the order committed. A garbage-collected order is assumed to have committed."""
         if (record := self.records.get(order_id)) is None:
-            return position > 0 and self.records.finished.covers(position)
+            return position > 0 and self.records.is_finished(position)
         return record.phase is Phase.COMMITTED
 
     def _note_epochs(self, attempts: Iterable[Attempt]) -> None:

@@ -4,7 +4,7 @@
 |---|---|---|
 | A peer is down or slow. | It keeps its place, and is retried promptly. | They are released after three timeouts. |
 | Code raises before the decision. | It is set aside, and gets a new attempt later. | They are released immediately. |
-| A participant keeps voting BUSY. | The same, after some attempts. | They are released after each attempt. |
+| A participant keeps voting BUSY. | It gives up its place, and is later set aside. | They are released after each attempt. |
 | Code raises after the decision. | It is set aside, and that step is retried. | Each stays until its step succeeds. |
 
 In each case, `failing` has the step and its error for `status`, and the watermark passes the order after a while.
@@ -34,7 +34,7 @@ from utils.observe.counters import count
 from utils.observe.logging import get_logger
 from utils.rpc.containment import report_bug
 from utils.rpc.errors import PEER_ERRORS, FailedPrecondition, ServiceError
-from utils.runtime.retries import is_worth_logging
+from utils.runtime.retries import is_worth_logging, keep_running
 from utils.two_phase_commit import actions
 from utils.two_phase_commit.actions import Action
 from utils.two_phase_commit.coordinator import Coordinator
@@ -49,9 +49,12 @@ log = get_logger()
 # leader holds HELD_FACTOR * `in_flight_max` orders in total, it stops dequeuing, because more orders would only make
 # the outage worse.
 HELD_FACTOR = 16
-# This many orders can be set aside without counting towards that total. Every poll lists them, so there is a limit.
-SET_ASIDE_MAX = 1_000
-# Orders that compete for the last copies make each other retry a few times. More refusals mean that an order is stuck.
+# The orders that are set aside do not count towards that total. Every poll lists them, and the queue accepts this many
+# ids. By default, it holds no more pending orders than that either.
+LISTED_MAX = 10_000
+# Orders that compete for the last copies make each other retry a few times. After that, an order gives up its place, so
+# that the buyers of one book cannot take all places. Many more refusals mean that it is stuck.
+PLACED_ATTEMPTS_MAX = 3
 REFUSED_ATTEMPTS_MAX = 10
 # Old decisions are garbage-collected in batches that span at least this many queue positions. A position is an index in
 # the queue's log, and each order adds up to three entries to that log.
@@ -98,7 +101,7 @@ class LeaderEpoch:
         self._in_flight_max = in_flight_max
         self._rotation = Rotation(rotate_after)
         self._orders: dict[str, OrderInFlight] = {}
-        # The orders that have one of the `in_flight_max` places: they are undecided, and not set aside.
+        # The orders that have one of the `in_flight_max` places: they are undecided, and making progress.
         self._placed: set[str] = set()
         # The claimed orders that could not even be started, each with the task that tries again.
         self._postponed: dict[str, asyncio.Task[None]] = {}
@@ -147,7 +150,7 @@ class LeaderEpoch:
             if not self._is_retiring:
                 self._polling = tasks.create_task(self._poll())
             for work in self._background:
-                tasks.create_task(work.run(self.epoch))
+                tasks.create_task(keep_running(work.run, self.epoch))
             self.is_running = True
             try:
                 # Even after polling has stopped, the leader keeps processing the orders it holds until the epoch ends.
@@ -248,7 +251,8 @@ class LeaderEpoch:
             participants=tuple(self.participants),
             recorded_decision=self._decisions.decision,
         )
-        taken = self._orders[order_id] = OrderInFlight(coordinator, position, order, OrderClock(self.epoch, clock))
+        taken = OrderInFlight(order_id, coordinator, position, order, OrderClock(self.epoch, clock))
+        self._orders[order_id] = taken
         self._placed.add(order_id)
         with tracing.of_clock(unpack_clock(clock).entries):
             if order is not None:
@@ -284,7 +288,7 @@ class LeaderEpoch:
             if isinstance(action, actions.TryAgain):
                 self._note_abandoned(order, action)
             self._tasks.create_task(self._carry_out(order, action))
-        if coordinator.is_recorded or order_id in self.set_aside:
+        if coordinator.is_recorded or order_id in self.set_aside or order.refused_attempts >= PLACED_ATTEMPTS_MAX:
             self._placed.discard(order_id)
         if coordinator.is_recorded and not order.is_delivering:
             order.is_delivering = True
@@ -324,13 +328,15 @@ class LeaderEpoch:
 
     @property
     def _holds_too_many(self) -> bool:
-        held = len(self._orders) + len(self._postponed) - min(len(self.set_aside), SET_ASIDE_MAX)
-        return held >= HELD_FACTOR * self._in_flight_max
+        listed = len(self._orders) + len(self._postponed)
+        if listed + self._in_flight_max > LISTED_MAX:
+            return True
+        return listed - len(self.set_aside) >= HELD_FACTOR * self._in_flight_max
 
     async def _carry_out(self, order: OrderInFlight, step: Step) -> None:
         """Executes one action, and starts the resulting ones. An exception fails only this step."""
         try:
-            following = await self._try(order, step)
+            following = list(await self._try(order, step))
         except ServiceError as error:
             following = self._after_failure(order, step, error)
         except Exception as bug:  # noqa: BLE001 - the other orders go on
@@ -367,7 +373,7 @@ class LeaderEpoch:
         if isinstance(step, actions.TryAgain):
             return [again]
         try:
-            return order.handle(coordinator.failed if is_outage else coordinator.raised, step)
+            return list(order.handle(coordinator.failed if is_outage else coordinator.raised, step))
         except Exception as bug:  # noqa: BLE001 - repeating a step is always safe
             self.failing.failed(order.order_id, step_name(step), report_bug(bug, ORDER_EXECUTOR, order.order_id))
             self.set_aside.add_failure(order.order_id)

@@ -16,6 +16,7 @@ _P = ParamSpec("_P")
 
 @dataclass
 class OrderInFlight:
+    order_id: str
     coordinator: Coordinator
     position: int
     # This field is None if the log already had the order's decision, because a decided order is not prepared again.
@@ -26,10 +27,6 @@ class OrderInFlight:
     alarms: int = 0
     # Whether the leader has begun to deliver the recorded decision.
     is_delivering: bool = False
-
-    @property
-    def order_id(self) -> str:
-        return self.coordinator.order_id
 
     def transaction(self, attempt: Attempt) -> Transaction:
         assert self.order is not None

@@ -51,13 +51,12 @@ class OrderQueueClient:
             order_id = message.order.order_id
             try:
                 claimed = _claimed_order_from_proto(message)
+                if why := self._why_refused(claimed.order):
+                    unusable[order_id] = FailedPrecondition(why)
+                else:
+                    orders.append(claimed)
             except Exception as bug:  # noqa: BLE001 - the leader sets this order aside, and takes the others
                 unusable[order_id] = report_bug(bug, ORDER_EXECUTOR, order_id)
-                continue
-            if why := self._why_refused(claimed.order):
-                unusable[order_id] = FailedPrecondition(why)
-            else:
-                orders.append(claimed)
         ended = watermark_from_proto(response.ended) if response.HasField("ended") else response.ended_below
         return Claimed(orders, ended, unusable)
 

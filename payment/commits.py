@@ -53,7 +53,7 @@ def _restore(order: Commit, records: StoredRecords[Charge], payments: Payments, 
     code = order.confirmation_code or gateway.confirmation_code(attempt)
     record = records.get(attempt.order_id)
     lacked_record = False
-    is_finished = records.finished.covers(order.position)
+    is_finished = records.is_finished(order.position)
     if attempt.epoch and not is_finished:
         if record is not None and (record.attempt, record.phase) == (attempt, Phase.PREPARED):
             # This journal has the vote, and the decision is on its way.

@@ -125,7 +125,7 @@ class Batcher(Generic[_Item, _Result]):
 
     async def _exchange(self, batch: _Batch[_Item, _Result]) -> None:
         try:
-            results = await self._send([item for item, _ in batch])
+            answered = list(zip(batch, await self._send([item for item, _ in batch]), strict=True))
         except Exception as error:  # noqa: BLE001 - the item's submitter gets it
             if len(batch) > 1 and not isinstance(error, PEER_ERRORS):
                 await asyncio.gather(*(self._exchange([entry]) for entry in batch))
@@ -134,6 +134,6 @@ class Batcher(Generic[_Item, _Result]):
                 if not future.done():
                     future.set_exception(error)
         else:
-            for (_, future), result in zip(batch, results, strict=True):
+            for (_, future), result in answered:
                 if not future.done():
                     future.set_result(result)

@@ -98,9 +98,8 @@ class Record(msgspec.Struct, Generic[Work], frozen=True):
 
 
 class Records(Protocol[Work]):
-    @property
-    def finished(self) -> Watermark:
-        """The orders that are fully acknowledged."""
+    def is_finished(self, position: int) -> bool:
+        """Whether the watermark covers this position of the queue's log."""
 
     def get(self, order_id: str) -> Record[Work] | None: ...
 
@@ -124,7 +123,7 @@ class ParticipantCore(Generic[Work]):
 
     def decide(self, decision: Decision) -> Acknowledgement:
         before = self._records.get(decision.attempt.order_id)
-        if before is None and decision.position and self._records.finished.covers(decision.position):
+        if before is None and decision.position and self._records.is_finished(decision.position):
             return Acknowledgement(decision.attempt, done=True, finished=True)
         acknowledgement, record = self._commit(before, decision) if decision.commit else self._abort(before, decision)
         return msgspec.structs.replace(acknowledgement, history=self._store(before, record, decision.clock))
@@ -132,7 +131,7 @@ class ParticipantCore(Generic[Work]):
     def _vote(
         self, record: Record[Work] | None, attempt: Attempt, position: int, work: Work
     ) -> tuple[Vote, Record[Work] | None]:
-        if self._records.finished.covers(position):
+        if self._records.is_finished(position):
             return Vote(attempt, VoteKind.REFUSED), record
         if record is not None:
             refusal = Vote(attempt, VoteKind.REFUSED, other_attempt=record.attempt)
@@ -208,6 +207,9 @@ class MemoryRecords(Generic[Work]):
     def in_doubt(self) -> tuple[Attempt, ...]:
         """The attempts that are prepared and still waiting for a decision."""
         return tuple(record.attempt for record in self.by_order_id.values() if record.phase is Phase.PREPARED)
+
+    def is_finished(self, position: int) -> bool:
+        return self.finished.covers(position)
 
     def get(self, order_id: str) -> Record[Work] | None:
         return self.by_order_id.get(order_id)

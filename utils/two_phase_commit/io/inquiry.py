@@ -9,6 +9,7 @@ from utils.observe.counters import count
 from utils.observe.logging import get_logger
 from utils.pb import two_phase_commit_pb2, two_phase_commit_pb2_grpc
 from utils.rpc.cluster import ClusterChannel
+from utils.rpc.containment import contained, is_service_error
 from utils.rpc.errors import Internal, ServiceError
 from utils.runtime.delays import grown_s
 from utils.runtime.retries import repeat
@@ -53,6 +54,10 @@ class InDoubtInquiry:
             self.ages.reset()
 
     async def _resolve(self) -> None:
+        with contained(self._name, passes=is_service_error):
+            await self._ask_about_due()
+
+    async def _ask_about_due(self) -> None:
         now = asyncio.get_running_loop().time()
         self._since = {attempt: self._since.get(attempt, now) for attempt in await self._participant.in_doubt()}
         self.ages.observe(self._since, now)
@@ -80,11 +85,11 @@ class InDoubtInquiry:
 
     async def _carry_out(self, decisions: Sequence[Decision]) -> None:
         try:
-            results = await carry_out(self._participant, decisions)
+            with contained(self._name, passes=is_service_error):
+                results = await carry_out(self._participant, decisions)
+                record_resolved(self._name, itertools.compress(decisions, (result.done for result in results)))
         except Internal:
             # The code has raised an exception for one order, and has reported it. The others must not stay in doubt.
             if len(decisions) > 1:
                 for decision in decisions:
                     await self._carry_out([decision])
-        else:
-            record_resolved(self._name, itertools.compress(decisions, (result.done for result in results)))

@@ -195,6 +195,11 @@ class StoredRecords(Generic[Work]):
         *exceptions, below = sorted({position for (position,) in self._database.execute("SELECT below FROM finished")})
         return Watermark(below, tuple(exceptions))
 
+    def is_finished(self, position: int) -> bool:
+        """Reads only the last row for a new order, however many orders are stuck."""
+        (below,) = self._database.execute("SELECT below FROM finished ORDER BY rowid DESC LIMIT 1").fetchone()
+        return position < below and self.finished.covers(position)
+
     def finish(self, finished: Watermark) -> None:
         before = self.finished
         if (merged := before.merge(finished)) != before:
