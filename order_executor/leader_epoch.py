@@ -4,7 +4,7 @@
 |---|---|---|
 | A peer is down or slow. | It keeps its place, and is retried promptly. | They are released after three timeouts. |
 | Code raises before the decision. | It is set aside, and gets a new attempt later. | They are released immediately. |
-| A participant keeps voting BUSY. | It gives up its place, and is later set aside. | They are released after each attempt. |
+| A participant keeps voting BUSY. | It gives up its place, and is later set aside. | Each attempt releases them. |
 | Code raises after the decision. | It is set aside, and that step is retried. | Each stays until its step succeeds. |
 
 In each case, `failing` has the step and its error for `status`, and the watermark passes the order after a while.

@@ -12,7 +12,8 @@ from utils.etcd.layout import LATER_VERSIONS, Layout, SnapshotPointer, View
 from utils.observe.counters import count
 from utils.observe.logging import get_logger
 from utils.pb.etcd_pb2 import TxnRequest, TxnResponse
-from utils.raft.io.snapshots import SnapshotSchedule, SnapshotTaker
+from utils.raft.io.snapshot_taker import SnapshotTaker
+from utils.raft.io.snapshots import SnapshotSchedule
 from utils.raft.state_machine import StateMachine
 
 log = get_logger()

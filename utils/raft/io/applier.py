@@ -15,7 +15,8 @@ from utils.raft.errors import ProposalRefusedError, RaftError, SnapshotFailedErr
 from utils.raft.io.failure import DISK_FAILED, end_process
 from utils.raft.io.log_file import StorageFullError
 from utils.raft.io.proposals import Proposals
-from utils.raft.io.snapshots import SnapshotSchedule, SnapshotTaker
+from utils.raft.io.snapshot_taker import SnapshotTaker
+from utils.raft.io.snapshots import SnapshotSchedule
 from utils.raft.io.storage import Storage
 from utils.raft.state_machine import StateMachine
 from utils.runtime.tasks import Tasks
