@@ -13,9 +13,10 @@ from order_queue.claims import Claims
 from order_queue.order_heap import OrderHeap
 from order_queue.queue_commands import MarkRecorded
 from order_queue.queue_core import QueueCore
-from order_queue.records.recorder import BATCH_MAX, OrderRecorder
+from order_queue.records.recorder import OrderRecorder
 from order_queue.servicer import QueueServicer
 from tests.faults.simulation.mutation import mutant
+from utils.domain.order_record import OrderRecord
 from utils.domain.order_result import OrderResult
 
 _DEQUEUE = "tests/unit/order_queue/test_dequeue.py::test_"
@@ -114,8 +115,7 @@ def runs_an_evicted_order_again(patch: pytest.MonkeyPatch) -> None:
 def marks_before_it_writes(patch: pytest.MonkeyPatch) -> None:
     """Mutant: an order is marked as recorded before it is written, so a PostgreSQL outage loses its record."""
 
-    async def hasty(self: OrderRecorder) -> bool:
-        records = self.machine.first_unrecorded(BATCH_MAX)
+    async def hasty(self: OrderRecorder, records: list[OrderRecord], _retried_ids: list[str]) -> bool:
         await self.node.propose(encode(MarkRecorded(records[-1].changed_index)), timeout_s=1)
         with contextlib.suppress(Exception):
             await self.store.write(records)

@@ -159,9 +159,9 @@ def evicts_a_pending_refund(patch: pytest.MonkeyPatch) -> None:
     """Mutant: evicting an old order also discards its pending refund."""
     forget = ShopMachine._evict
 
-    def forgetful(self: ShopMachine, up_to_index: int, orders_max: int) -> Evicted:
+    def forgetful(self: ShopMachine, up_to_index: int, orders_max: int, except_ids: tuple[str, ...] = ()) -> Evicted:
         self._unfinished_refunds = {}
-        return forget(self, up_to_index, orders_max)
+        return forget(self, up_to_index, orders_max, except_ids)
 
     patch.setattr(ShopMachine, "_evict", forgetful)
 
