@@ -22,6 +22,7 @@ from tests.support.payment.local_payment import LocalPayment, Stub
 from utils.domain.charge_audit import ChargeRule
 from utils.domain.order import QueuedOrder
 from utils.two_phase_commit.messages import Attempt, Transaction
+from utils.two_phase_commit.watermark import Watermark
 
 
 class Books:
@@ -48,7 +49,7 @@ class Books:
     def hold(self, number: int) -> None:
         order = words.order(number)
         transaction = Transaction(attempt(number), 1, order.items, order.amount_cents, order.instrument)
-        self.shop.run(self.payment.participant.prepare, [transaction], 0)
+        self.shop.run(self.payment.participant.prepare, [transaction], Watermark())
 
     def open_page(self, order: QueuedOrder) -> Any:
         return self.shop.run(self.stripe.open, BilledOrder(order, "001-041", new_bill(order)))
