@@ -21,7 +21,7 @@ from utils.raft.errors import NotLeaderError
 from utils.raft.io.service_errors import raft_errors
 from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import NotFound, ResourceExhausted, ServiceError, Unavailable
-from utils.rpc.skipped_orders import SkippedOrders
+from utils.rpc.skipped_orders import SkippedOrders, of_type
 from utils.runtime.delays import grown_s
 from utils.storage.postgres import Outage
 from utils.wire.order_records import record_to_proto
@@ -124,7 +124,8 @@ class QueueReplica:
 
     def message_of(self, record: OrderRecord, *, with_delivery: bool = False) -> order_queue_pb2.OrderRecord:
         """Returns the record as callers get it, with its texts decrypted."""
-        return record_to_proto(self.texts.open_record(record), with_delivery=with_delivery)
+        message = self._to_proto(record, with_delivery=with_delivery)
+        return of_type(order_queue_pb2.OrderRecord, message)
 
     def messages_of(
         self, records: Iterable[OrderRecord], skipped: SkippedOrders, *, with_delivery: bool = False
@@ -157,6 +158,9 @@ class QueueReplica:
                 log.warning(event, error=str(error))
             raise Unavailable(message) from None
         self._outage.end()
+
+    def _to_proto(self, record: OrderRecord, *, with_delivery: bool) -> order_queue_pb2.OrderRecord:
+        return record_to_proto(self.texts.open_record(record), with_delivery=with_delivery)
 
 
 @contextlib.contextmanager

@@ -31,5 +31,5 @@ class ShopReplica(QueueReplica):
     async def read_archived(self, order_id: str) -> ShopRecord:
         return self.machine.marked(await super().read_archived(order_id))
 
-    def message_of(self, record: OrderRecord, *, with_delivery: bool = False) -> order_queue_pb2.OrderRecord:
+    def _to_proto(self, record: OrderRecord, *, with_delivery: bool) -> order_queue_pb2.OrderRecord:
         return order_record_to_proto(self.texts.open_record(as_shop_record(record)), with_delivery=with_delivery)
