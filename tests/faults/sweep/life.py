@@ -222,7 +222,7 @@ class Life:
 
     async def _listed(self) -> list[str]:
         async with self._shop.stub(FulfilmentServiceStub, QUEUE) as queue:
-            page = await queue.ListOrders(ListOrdersRequest(from_lab=False), timeout=_PATIENCE_S)
+            page = await queue.ListOrders(ListOrdersRequest(from_lab=False, may_skip=True), timeout=_PATIENCE_S)
         return [record.order_id for record in page.orders]
 
     async def _succeeds(self, step: Awaitable[object], limit_s: float = _STEP_S) -> bool:
