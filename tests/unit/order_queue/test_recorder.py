@@ -136,7 +136,8 @@ async def test_the_others_are_recorded_and_evicted_while_one_order_fails(bug: Ex
 async def test_during_an_upgrade_the_orders_behind_a_failing_one_are_written_once_and_marked_later() -> None:
     queue, store = _queue_at(EXCEPTIONS_SINCE - 1), FakeStore()
     store.bugs[words.order_id(1)] = KeyError()
-    queue.commit(*(words.rejection(number) for number in range(BATCH_MAX + 9)))
+    bounds = Bounds(pending_max=9, unrecorded_max=9_999)
+    queue.commit(*(words.rejection(number, bounds=bounds) for number in range(BATCH_MAX + 9)))
     async with recording(queue, store, remembered_max=0) as recorder:
         await eventually_async(lambda: len(store.order_ids) == BATCH_MAX + 8, "the others are written")
         assert queue.machine.unrecorded_count == queue.machine.remembered_count == BATCH_MAX + 8
