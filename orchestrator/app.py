@@ -5,7 +5,7 @@ import time
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from flask import Blueprint, Flask, Response, g, request
+from flask import Blueprint, Flask, Response, g, make_response, request
 from flask.ctx import AppContext
 from flask_cors import CORS
 from werkzeug.exceptions import HTTPException, InternalServerError
@@ -112,13 +112,17 @@ def _defect(error: Exception) -> Response:
 
 
 def _response_after_bug() -> Response:
-    """A customer whose order may exist needs its id, and must not be led to order again."""
+    """A customer whose order may exist needs its id, and must not be led to order again.
+
+    This calls none of the functions that build the other responses, because the bug may be in one of them.
+    """
     ticket: Ticket | None = g.get("ticket")
-    if ticket is not None and ticket.may_have_order:
-        return problem_response(OrderUnconfirmed(OUTCOME_IS_UNKNOWN_AFTER_BUG, order_id=ticket.order_id))
-    return json_response(
-        error_response("internal", "Something went wrong on our side; your request was not rejected."), status=500
-    )
+    if ticket is None or not ticket.may_have_order:
+        error = {"code": "internal", "message": "Something went wrong on our side; your request was not rejected."}
+        return make_response({"error": error}, 500)
+    error = {"code": OrderUnconfirmed.code, "message": OUTCOME_IS_UNKNOWN_AFTER_BUG}
+    headers = {"Location": f"/v2/orders/{ticket.order_id}", "Retry-After": str(OrderUnconfirmed.retry_after_s)}
+    return make_response({"error": error, "orderId": ticket.order_id}, OrderUnconfirmed.status, headers)
 
 
 def _begin() -> None:

@@ -208,6 +208,8 @@ class CheckoutFlow(OrderLookup):
     ) -> OrderRecord:
         """The channel may deliver the order more than once. The queue deduplicates by order id."""
         delivery = self._sealer.seal(sale.request.delivery.encoded(), order.order_id)
+        # Protobuf would send None as an empty field.
+        assert delivery, "the order would be stored without its address"
         ticket.has_called_enqueue = True
         with self._long_poll_slot(ticket.waits) as may_wait:
             try:

@@ -13,7 +13,7 @@ from orchestrator.api.checkout_check import check_checkout
 from orchestrator.api.current_request import preferences, preferred_wait_s, request_body
 from orchestrator.api.history_responses import clock_response, event_text
 from orchestrator.api.order_responses import OrderResponses
-from orchestrator.api.responses import book_response, json_response
+from orchestrator.api.responses import book_response, json_response, order_json_response
 from orchestrator.catalogue.book_finder import BookFinder
 from orchestrator.catalogue.catalogue_cache import CatalogueCache
 from orchestrator.catalogue.discovery import Discovery
@@ -139,7 +139,7 @@ class Routes:
             status = 202
             headers["Preference-Applied"] = "respond-async"
         # A retry gets the same response as the first request, even if the order has completed since then.
-        return json_response(self.order_responses.accepted(record), status=status, headers=headers)
+        return order_json_response(self.order_responses.accepted(record), status=status, headers=headers)
 
     def check_checkout(self) -> Response:
         return json_response({"reasons": check_checkout(request_body(), self.cache.settings())})
@@ -221,7 +221,7 @@ class Routes:
         """`to_buyer` says that the client has placed the order, or knows its secret key."""
         _trace_outcome(record)
         settings = self.cache.known_settings(_SETTINGS_WAIT_S)
-        return json_response(self.order_responses.order(record, settings, to_buyer=to_buyer))
+        return order_json_response(self.order_responses.order(record, settings, to_buyer=to_buyer))
 
     def respond_with_problem(self, problem: problems.Problem) -> Response:
         return responses.problem_response(problem, self.cache.known_settings())
@@ -234,8 +234,8 @@ class Routes:
             host=environ.get("HTTP_HOST", ""),
         )
         ticket = self.checkout.begin(request.headers.get("Idempotency-Key"), waits=waits, client=client, wait_s=wait_s)
-        g.ticket = ticket
         g.order_id = ticket.order_id
+        g.ticket = ticket
         slot: Slot = environ.get(SLOT) or Slot()
         try:
             record = self.checkout.accept(ticket, request_body())

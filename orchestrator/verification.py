@@ -33,7 +33,7 @@ from utils.clocks.vector_clock import VectorClock
 from utils.domain.order import REASONS_MAX, Book, PaymentInstrument, Reason
 from utils.observe import metrics, recording, tracing
 from utils.observe.logging import get_logger
-from utils.rpc.errors import DeadlineExceeded, ResourceExhausted, ServiceError, Unavailable
+from utils.rpc.errors import DeadlineExceeded, ResourceExhausted, Unavailable
 
 log = get_logger()
 
@@ -125,7 +125,7 @@ class Verification:
         calls = self._client.prepare(order, run)
         try:
             # One order of each group starts the workers for all of them.
-            if group := self._groups.join(order.order_id, "verification", calls):
+            if group := self._groups.join(calls.order_id, "verification", calls):
                 for service in VerificationService:
                     self._pool.submit(self._client.call, service, group)
             log.info("work handed to threads", order_id=order.order_id, run=run.run, services=list(VerificationService))
@@ -174,9 +174,12 @@ def _findings(order_id: str, responses: Mapping[VerificationService, Response]) 
     for service, response in responses.items():
         if isinstance(response, Finding):
             findings[service] = response
-        else:
-            message = response.message if isinstance(response, ServiceError) else type(response).__name__
+        elif isinstance(response, _OUTAGES):
+            message = response.message
             log.warning("a verification service did not respond", order_id=order_id, peer=service, error=message)
+        else:
+            # The order may pass without this service, or be rejected by another, so nothing else reports the bug.
+            log.error("a verification call failed", order_id=order_id, peer=service, exc_info=response)
     return findings
 
 

@@ -57,7 +57,8 @@ class SuggestionsServicer(pb_grpc.SuggestionsServiceServicer):
 
         outcome = await self._verification.perform(request.start, [Check(Event.F, prepare=suggest)])
         response = pb.SuggestBooksResponse(outcome=outcome_to_proto(outcome))
-        if suggestions is not None and not outcome.stopped:
+        if not outcome.stopped:
+            assert suggestions is not None, "event F has happened without suggestions"
             response.books.extend(map(book_to_proto, suggestions.books))
             response.source = suggestions.source
             log.info("books suggested", order_id=order_id, books=len(suggestions.books), source=suggestions.source)

@@ -26,8 +26,26 @@ STATUSES: Final = {
 }
 
 
+class _OrderEssentials(msgspec.Struct, rename="camel"):
+    """The fields that clients and the page rely on."""
+
+    order_id: str
+    status: str
+    suggested_books: tuple[dict[str, str], ...] = ()
+    reasons: tuple[Any, ...] = ()
+    order_number: str = ""
+    order_path: str = ""
+    currency_decimals: int = 0
+
+
 def json_response(value: object, *, status: int = 200, headers: dict[str, str] | None = None) -> Response:
     return Response(msgspec.json.encode(value), status=status, headers=headers, mimetype="application/json")
+
+
+def order_json_response(body: dict[str, Any], *, status: int = 200, headers: dict[str, str] | None = None) -> Response:
+    """Raises msgspec.ValidationError if a bug has spoilt the body, which would leave the client without its order."""
+    msgspec.convert(body, _OrderEssentials)
+    return json_response(body, status=status, headers=headers)
 
 
 def non_empty(**fields: object) -> dict[str, Any]:

@@ -183,4 +183,6 @@ class BlockingOrderQueue:
         return response.result()
 
     def _opened(self, message: pb.OrderRecord) -> OrderRecord:
-        return open_texts(self.read_record(message), self._sealer)
+        record = open_texts(self.read_record(message), self._sealer)
+        assert record.order or not message.HasField("order"), "a record without its order would look rejected"
+        return record

@@ -117,17 +117,21 @@ RPC_OF: Final = {
 def _order_fields(order: PricedCheckout, *, with_cvv: bool) -> dict[str, Any]:
     """The request fields that are sent to both transaction verification and fraud detection."""
     request = order.request
-    by_card = request.payment_method is PaymentMethod.CARD
-    by_transfer = request.payment_method is PaymentMethod.BANK_TRANSFER
-    return {
+    fields = {
         "customer": asdict(request.customer),
         "billing_address": asdict(request.billing_address),
-        "shipping_address": asdict(request.delivery.address) if request.delivery.billing_address else None,
         "items": [asdict(item) for item in order.requested],
         "payment_method": convert.payment_method_to_proto(request.payment_method),
-        "card": convert.card_to_proto(request.card, with_cvv=with_cvv) if by_card else None,
-        "bank_account": asdict(request.bank_account) if by_transfer else None,
     }
+    if request.delivery.billing_address:
+        fields["shipping_address"] = asdict(request.delivery.address)
+    if request.payment_method is PaymentMethod.CARD:
+        fields["card"] = convert.card_to_proto(request.card, with_cvv=with_cvv)
+    if request.payment_method is PaymentMethod.BANK_TRANSFER:
+        fields["bank_account"] = asdict(request.bank_account)
+    # Protobuf would send None as an empty field, for which the services would reject the order.
+    assert all(value is not None for value in fields.values()), "a part of the order is missing"
+    return fields
 
 
 def _review_reasons(response: DetectFraudResponse) -> tuple[Reason, ...]:

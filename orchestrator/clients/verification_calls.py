@@ -20,6 +20,7 @@ class OrderCalls:
     """
 
     def __init__(self, run: VerificationRun, rpcs: Mapping[VerificationService, PreparedCall[Finding]]) -> None:
+        self.order_id = run.order_id
         self.rpcs = rpcs
         self._suggestions_wait_s = run.suggestions_wait_s
         self._deadline = time.monotonic() + run.timeout_s

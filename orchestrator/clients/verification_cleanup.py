@@ -10,6 +10,7 @@ from typing import Final, NamedTuple
 from orchestrator.clients.runtime_tasks import RuntimeTasks
 from orchestrator.clients.verification import VerificationRun, VerificationService
 from utils.clocks.vector_clock import VectorClock
+from utils.identity.permissions import ORCHESTRATOR
 from utils.observe import tracing
 from utils.observe.logging import get_logger
 from utils.pb.fraud_detection_pb2 import RetractOrderRequest
@@ -18,6 +19,7 @@ from utils.pb.verification_pb2 import ForgetRequest, RunId, StopRequest
 from utils.pb.verification_pb2_grpc import VerificationPeerStub
 from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.channel import Channel
+from utils.rpc.containment import isolated
 from utils.rpc.errors import ServiceError
 from utils.verification.wire import OVER_MAX
 from utils.wire import convert
@@ -87,7 +89,8 @@ class RunCleanup:
     ) -> None:
         """Logs the responses to piggybacked requests, and sends the requests without a response again."""
         for request, is_within in zip(taken, within_final, strict=False):
-            _log_comparison(service, request, within_final=is_within)
+            with isolated(ORCHESTRATOR, request.run_id.order_id):
+                _log_comparison(service, request, within_final=is_within)
         # The call has failed. Forget is idempotent, so it can be sent again.
         for request in taken[len(within_final) :]:
             self._tasks.start(_forget(service, channel, request))

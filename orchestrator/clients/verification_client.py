@@ -14,8 +14,10 @@ from orchestrator.clients.verification_cleanup import RunCleanup
 from orchestrator.clients.verification_replicas import VerificationReplicas
 from orchestrator.model.stages import PricedCheckout
 from utils.clocks.vector_clock import VectorClock
+from utils.identity.permissions import ORCHESTRATOR
 from utils.pb.verification_pb2 import RunStart
 from utils.rpc.blocking import BlockingRuntime, PreparedCall
+from utils.rpc.containment import isolated
 from utils.verification.wire import DEADLINE_SHARE
 from utils.wire.convert import clock_to_proto
 
@@ -45,7 +47,9 @@ class VerificationClient:
         self._runtime.submit_all([calls.rpcs[service] for calls in group])
         while waiting:
             rpc = ended.get()
-            waiting.pop(rpc).deliver(service, response_of(service, rpc))
+            calls = waiting.pop(rpc)
+            with isolated(ORCHESTRATOR, calls.order_id):
+                calls.deliver(service, response_of(service, rpc))
 
     def stop(self, run: VerificationRun, cause: str) -> None:
         """Tells all three services to stop the run after a failure. Returns immediately and never raises."""

@@ -74,7 +74,10 @@ class Delivery(Confidential, frozen=True):
     discount_code: str = ""
 
     def encoded(self) -> bytes:
-        return msgspec.msgpack.encode(self)
+        """Raises msgspec.ValidationError for a field of the wrong type. Once encrypted, nobody could check that."""
+        data = msgspec.msgpack.encode(self)
+        self.decoded(data)
+        return data
 
     @classmethod
     def decoded(cls, data: bytes) -> "Delivery":

@@ -25,6 +25,7 @@ _PATHS: Final = (
     "request.order_id",
     "request.order.order_id",
     "request.start.run_id.order_id",
+    "run.run_id.order_id",
 )
 # A variable may still hold whatever a client has sent in place of an id.
 _ORDER_ID: Final = re.compile(r"[0-9a-f]{32}")

@@ -52,6 +52,15 @@ def contained(
         raise report_bug(error, service, order_id) from error
 
 
+@contextlib.contextmanager
+def isolated(service: str, order_id: str = "") -> Iterator[None]:
+    """Like `contained`, but only reports the bug. It is for one order's part of work that other orders depend on."""
+    try:
+        yield
+    except Exception as error:  # noqa: BLE001 it is reported
+        report_bug(error, service, order_id)
+
+
 def is_service_error(error: Exception) -> bool:
     return isinstance(error, ServiceError)
 

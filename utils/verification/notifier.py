@@ -26,6 +26,7 @@ from utils.observe.logging import get_logger
 from utils.pb import verification_pb2, verification_pb2_grpc
 from utils.rpc.batching import Batcher
 from utils.rpc.channel import Channel
+from utils.rpc.containment import isolated
 from utils.rpc.errors import DeadlineExceeded, ResourceExhausted, ServiceError, Unavailable
 from utils.rpc.stream import UNACKNOWLEDGED_MAX
 from utils.runtime.delays import grown_s
@@ -124,10 +125,15 @@ class _Sender:
 
     async def _notify(self, runs: Sequence[LocalRun]) -> Sequence[LocalRun]:
         """Returns the runs for which the peer has no room yet."""
-        batch = [run for run in dict.fromkeys(runs) if _needs_notification(run)]
+        batch: list[LocalRun] = []
+        request = verification_pb2.NotifyRequest()
+        for run in dict.fromkeys(runs):
+            with isolated(run.service):
+                if _needs_notification(run):
+                    request.notifications.append(wire.notification(run))
+                    batch.append(run)
         if not batch:
             return []
-        request = verification_pb2.NotifyRequest(notifications=[wire.notification(run) for run in batch])
         try:
             response = await self._stub.Notify(request, timeout=grown_s(ATTEMPT_TIMEOUT_S) + ACKNOWLEDGEMENT_DELAY_S)
         except _TRANSIENT:

@@ -16,6 +16,7 @@ from utils.observe import recording, tracing
 from utils.observe.logging import debug_is_on, get_logger
 from utils.pb import verification_pb2 as pb, verification_pb2_grpc
 from utils.pb.servicers import add_servicers
+from utils.rpc.containment import isolated, report_bug
 from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import InvalidArgument, ResourceExhausted, Unavailable
 from utils.rpc.server import RpcServer
@@ -79,7 +80,7 @@ class VerificationPeer(verification_pb2_grpc.VerificationPeerServicer):
         assert tuple(check.event for check in checks) == events_of(self.service)
         if len(start.over) > wire.OVER_MAX:
             raise InvalidArgument(f"`over` may list at most {wire.OVER_MAX} runs")
-        within_final = tuple(self._forget(request)[0] for request in start.over)
+        within_final = tuple(map(self._forget_earlier_run, start.over))
         peers = wire.peers_of(self.service, start.peers)
         with self.runs.begin(wire.run_id(start.run_id), wire.clock(start.clock), start.deadline_ms / 1_000) as run:
             run.peers = peers
@@ -129,6 +130,8 @@ class VerificationPeer(verification_pb2_grpc.VerificationPeerServicer):
                 response.send_again.append(position)
             except (InvalidArgument, ImpossibleNotificationError) as error:
                 response.refused[position] = str(error)
+            except Exception as error:  # noqa: BLE001 it is reported, and fails only its own order
+                response.refused[position] = report_bug(error, self.service, notification.run_id.order_id).message
         return response
 
     async def Stop(self, request: pb.StopRequest, context: CallContext) -> pb.StopResponse:
@@ -138,6 +141,13 @@ class VerificationPeer(verification_pb2_grpc.VerificationPeerServicer):
     async def Forget(self, request: pb.ForgetRequest, context: CallContext) -> pb.ForgetResponse:
         within_final, clock = self._forget(request)
         return pb.ForgetResponse(within_final=within_final, clock=clock_to_proto(clock.entries))
+
+    def _forget_earlier_run(self, request: pb.ForgetRequest) -> bool:
+        """The request has come with another order, which a bug must not fail. The run then expires instead."""
+        within_final = True
+        with isolated(self.service, request.run_id.order_id):
+            within_final, _ = self._forget(request)
+        return bool(within_final)
 
     def _forget(self, request: pb.ForgetRequest) -> tuple[bool, VectorClock]:
         """Evicts the run. Returns whether its clock is within the final one, and that clock. Raises InvalidArgument."""

@@ -229,7 +229,7 @@ def test_a_bug_after_the_enqueue_leaves_the_order_unconfirmed(
     if bug == "in the queue":
         shop.queue.after = fail_first(1, "enqueue", Internal("Enqueue failed", reported="true"))
     elif bug == "in the response":
-        monkeypatch.setattr("orchestrator.routes.json_response", None)
+        monkeypatch.setattr("orchestrator.api.responses.json_response", None)
     else:
         shop.app.after_request(lambda response: 1 / 0 if response.status_code == 200 else response)
     response = shop.post(path)
