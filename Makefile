@@ -254,6 +254,7 @@ linearizability: setup ## Kills, pauses and partitions nodes, and checks that th
 mutants: setup ## Runs mutation testing on the order flow, and then plants a bug for one order in every function
 	@$(PYTHON) -m tests.faults.mutants
 	@$(PYTHON) -m tests.faults.sweep
+	@$(PYTHON) -m tests.faults.sweep_checkout
 
 model: setup ## Explores every interleaving of two-phase commit, in a model and in the real code
 	@$(PYTHON) -m tests.faults.model

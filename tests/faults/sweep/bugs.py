@@ -45,7 +45,7 @@ class Bug:
     """A bug that strikes only while it has a subject, and only in the calls for that order."""
 
     def __init__(self, kind: Kind) -> None:
-        self._kind = kind
+        self.kind = kind
         self.subject: Subject | None = None
         self.has_struck = False
 
@@ -53,9 +53,9 @@ class Bug:
         if self.subject is None or not self.subject.is_concerned(sys._getframe(1), result):
             return result
         self.has_struck = True
-        if self._kind is Kind.RAISE:
+        if self.kind is Kind.RAISE:
             raise PlantedError
-        return _of_wrong_type(result) if self._kind is Kind.WRONG_TYPE else None
+        return _of_wrong_type(result) if self.kind is Kind.WRONG_TYPE else None
 
 
 def _of_wrong_type(value: object) -> object:

@@ -16,7 +16,7 @@ from bookstore.launcher.ports import reserve_ports
 from orchestrator.composition import compose
 from orchestrator.config import OrchestratorConfig
 from orchestrator.deadline import ShutdownDeadline
-from tests.integration.orchestrator.cluster import Cluster
+from tests.support.orchestrator.cluster import Cluster
 from tests.support.waiting import eventually
 from utils.config import from_environment
 

@@ -2,8 +2,8 @@
 
 import contextlib
 
-from tests.integration.orchestrator.cluster import Cluster
 from tests.integration.orchestrator.conftest import composed
+from tests.support.orchestrator.cluster import Cluster
 from tests.support.orchestrator.fakes import body
 from utils.catalogue.details import BookDetails, encode
 from utils.db_client.keys import DETAILS_PREFIX, price_key

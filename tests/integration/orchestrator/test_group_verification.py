@@ -14,9 +14,9 @@ from orchestrator.clients.verification_client import VerificationClient
 from orchestrator.model.problems import ComponentUnavailable
 from orchestrator.model.stages import PricedCheckout
 from orchestrator.verification import ORDERS_MAX, Verdict, Verification
-from tests.integration.orchestrator.cluster import Cluster, Held, Hook, outcome, unavailable
 from tests.integration.orchestrator.workers import threads_in_a_call
 from tests.integration.verification.checkouts import order
+from tests.support.orchestrator.cluster import Cluster, Held, Hook, outcome, unavailable
 from tests.support.waiting import TIMEOUT_S, eventually
 from utils.pb.fraud_detection_pb2 import DetectFraudResponse
 from utils.pb.suggestions_pb2 import SuggestBooksResponse

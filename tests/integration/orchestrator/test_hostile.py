@@ -15,8 +15,8 @@ import httpx
 import pytest
 from hypothesis import HealthCheck, given, settings, strategies as st
 
-from tests.integration.orchestrator.cluster import Cluster
 from tests.integration.orchestrator.conftest import Orchestrator, running_orchestrator
+from tests.support.orchestrator.cluster import Cluster
 from tests.support.orchestrator.fakes import body
 
 # For a long fuzzing run: HOSTILE_EXAMPLES=20000 pytest tests/integration/orchestrator/test_hostile.py

@@ -12,8 +12,8 @@ import httpx
 import psutil
 import pytest
 
-from tests.integration.orchestrator.cluster import Cluster, Held, outcome
 from tests.integration.orchestrator.conftest import Orchestrator, running_orchestrator
+from tests.support.orchestrator.cluster import Cluster, Held, outcome
 from tests.support.orchestrator.fakes import body
 from tests.support.platforms import needs_linux, needs_loopback_aliases
 from tests.support.waiting import eventually

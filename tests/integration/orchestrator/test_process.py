@@ -9,8 +9,8 @@ from typing import Any
 
 import httpx
 
-from tests.integration.orchestrator.cluster import Cluster, Held, outcome, unavailable
 from tests.integration.orchestrator.conftest import ROOT, Orchestrator, environment
+from tests.support.orchestrator.cluster import Cluster, Held, outcome, unavailable
 from tests.support.orchestrator.fakes import CARD_NUMBER, CVV, body
 from utils.pb import (
     fraud_detection_pb2 as fraud,

@@ -14,7 +14,7 @@ from orchestrator.identity import Identities
 from orchestrator.model.problems import OrderUnconfirmed, QueueFull
 from orchestrator.sale import Sales
 from orchestrator.status.order_lookup import CheckoutLimits
-from tests.integration.orchestrator.cluster import Cluster, Held, Hook, unavailable
+from tests.support.orchestrator.cluster import Cluster, Held, Hook, unavailable
 from tests.support.orchestrator.fakes import SEALER, FakePrices, FakeVerifier, body
 from tests.support.waiting import TIMEOUT_S
 from utils.domain.order_record import OrderRecord

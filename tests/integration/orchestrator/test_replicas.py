@@ -10,9 +10,9 @@ from orchestrator.clients import probes
 from orchestrator.composition import compose
 from orchestrator.config import OrchestratorConfig
 from orchestrator.deadline import ShutdownDeadline
-from tests.integration.orchestrator.cluster import Cluster, unavailable
 from tests.integration.orchestrator.conftest import START_S_MAX, environment
 from tests.support.orchestrator.api import check_response
+from tests.support.orchestrator.cluster import Cluster, unavailable
 from tests.support.orchestrator.fakes import body
 from tests.support.waiting import eventually
 from utils.config import ConfigError, from_environment

@@ -12,10 +12,10 @@ from orchestrator.clients.verification import VerificationService
 from orchestrator.clients.verification_client import VerificationClient
 from orchestrator.model.problems import ComponentUnavailable
 from orchestrator.verification import ORDERS_MAX, Verification
-from tests.integration.orchestrator.cluster import BOOK, Cluster, Held, outcome
 from tests.integration.orchestrator.conftest import ROOT
 from tests.integration.orchestrator.workers import threads_in_a_call
 from tests.integration.verification.checkouts import order
+from tests.support.orchestrator.cluster import BOOK, Cluster, Held, outcome
 from tests.support.waiting import TIMEOUT_S, eventually
 from utils.pb.fraud_detection_pb2 import DetectFraudResponse
 from utils.pb.suggestions_pb2 import SuggestBooksResponse

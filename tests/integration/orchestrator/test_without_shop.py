@@ -8,9 +8,9 @@ import pytest
 from flask.testing import FlaskClient
 from structlog.testing import capture_logs
 
-from tests.integration.orchestrator.cluster import Cluster
 from tests.integration.orchestrator.conftest import composed
 from tests.support.orchestrator.api import check_response
+from tests.support.orchestrator.cluster import Cluster
 from tests.support.orchestrator.fakes import body
 from tests.support.orchestrator.shop import ORDER, SETTINGS
 from utils.extensions import SHOP_IS_MISSING
