@@ -15,11 +15,11 @@ from bookstore.operation.servers import State
 from utils.api import plain_http
 from utils.cluster.node_status import ask_each
 from utils.cluster.topology import ORCHESTRATOR, VERIFICATION_SERVICES
-from utils.observe.endless_loops import BEGIN_EVENT, DUMP_HEADING
 from utils.pb.introspection_pb2 import GetCountersRequest, GetCountersResponse
 from utils.pb.introspection_pb2_grpc import IntrospectionServiceStub
 from utils.rpc.channel import StubChannel
 from utils.runtime.delays import Growth
+from utils.runtime.endless_loops import BEGIN_EVENT, DUMP_HEADING
 
 _TIMEOUT_S: Final = 2.0
 # The orchestrator's /readyz waits for its own probes of the services.

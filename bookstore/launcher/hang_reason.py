@@ -1,12 +1,12 @@
-"""Explains why a running process does not respond, if its log says so (utils/observe/endless_loops.py)."""
+"""Explains why a running process does not respond, if its log says so (utils/runtime/endless_loops.py)."""
 
 import itertools
 from typing import Final
 
 from bookstore.launcher.log_files import parse
 from utils.observe import log_text
-from utils.observe.endless_loops import BEGIN_EVENT, DUMP_HEADING, END_EVENT
 from utils.observe.tracebacks import summarize
+from utils.runtime.endless_loops import BEGIN_EVENT, DUMP_HEADING, END_EVENT
 
 _MARKS: Final = (BEGIN_EVENT, DUMP_HEADING, END_EVENT)
 

@@ -14,7 +14,8 @@ from collections.abc import Awaitable, Callable
 from typing import Any, Final
 
 from utils.api import launcher_token
-from utils.observe import bugs, endless_loops
+from utils.observe import bugs
+from utils.runtime import endless_loops
 from utils.runtime.delays import Growth
 
 PATH: Final = "/internal/problems"

@@ -8,7 +8,7 @@ from typing import Any, Final, Self
 from urllib.parse import unquote_to_bytes
 from wsgiref.types import WSGIApplication, WSGIEnvironment
 
-from utils.observe import endless_loops
+from utils.runtime import endless_loops
 
 Receive = Callable[[], Awaitable[dict[str, Any]]]
 Send = Callable[[dict[str, Any]], Awaitable[None]]

@@ -10,7 +10,7 @@ from typing import Any, ParamSpec, Protocol, TypeVar
 
 import uvloop
 
-from utils.observe.endless_loops import watch_event_loop
+from utils.runtime.endless_loops import watch_event_loop
 
 
 class Closable(Protocol):

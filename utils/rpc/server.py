@@ -14,7 +14,7 @@ from grpc_reflection.v1alpha import reflection
 from utils.config import ConfigError, from_environment
 from utils.identity.certificate import Certificate
 from utils.identity.spiffe import Identity
-from utils.observe import bugs, endless_loops, tracing
+from utils.observe import bugs, tracing
 from utils.observe.counters import count, counters
 from utils.observe.logging import get_logger
 from utils.pb import introspection_pb2, introspection_pb2_grpc, multiplex_pb2, multiplex_pb2_grpc
@@ -26,6 +26,7 @@ from utils.rpc.gate import authenticate, authorise, cannot_serve, certificate_of
 from utils.rpc.outbox import Outbox
 from utils.rpc.probes import ProbeConfig, ProbeServer
 from utils.rpc.transport import SERVER_OPTIONS, Credentials, DeferredTls, bind, listen, own_credentials
+from utils.runtime import endless_loops
 from utils.runtime.delays import timeout_growth
 from utils.runtime.retries import keep_running, retry
 from utils.runtime.tasks import Tasks

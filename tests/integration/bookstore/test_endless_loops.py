@@ -12,13 +12,13 @@ from bookstore.launcher.hang_reason import hang_of
 from tests.integration.bookstore.watched_supervisor import Watched
 from tests.support.platforms import needs_linux
 from tests.support.waiting import TIMEOUT_S
-from utils.observe.endless_loops import BEGIN_EVENT, END_EVENT
+from utils.runtime.endless_loops import BEGIN_EVENT, END_EVENT
 
 ORDER_ID = "a" * 32
 SERVICE = f"""
 import asyncio, itertools, os, signal, time
 from utils.api.wsgi import run_app
-from utils.observe import endless_loops
+from utils.runtime import endless_loops
 from utils.observe.logging import configure_logging
 from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.service import run_service

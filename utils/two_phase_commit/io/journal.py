@@ -10,11 +10,11 @@ from types import MappingProxyType
 from typing import Any, Generic, Protocol, TypeVar
 
 from utils.clocks.history import PAYMENT, EventHistory
-from utils.observe import endless_loops
 from utils.raft.io.failure import DISK_FAILED, INVARIANT_BROKEN, end_process
 from utils.rpc.batching import Batcher
 from utils.rpc.containment import contained
 from utils.rpc.errors import ResourceExhausted, ServiceError
+from utils.runtime import endless_loops
 from utils.storage.disk_watcher import SLOW_WRITE_S, DiskWatcher
 from utils.storage.durable_files import sync_directory
 from utils.storage.formats import Codec, FormatTooNewError

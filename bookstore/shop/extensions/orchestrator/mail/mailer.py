@@ -26,10 +26,11 @@ from bookstore.shop.extensions.orchestrator.mail.smtp import (
 from bookstore.shop.rules.convert import order_record_from_proto
 from bookstore.shop.rules.record.mail import MailState
 from bookstore.shop.rules.record.withdrawal import Statement
-from utils.observe import bugs, endless_loops
+from utils.observe import bugs
 from utils.observe.logging import get_logger
 from utils.pb import outbox_pb2 as pb
 from utils.rpc.errors import ServiceError
+from utils.runtime import endless_loops
 from utils.runtime.retries import keep_running, repeat
 from utils.settings.schema import ShopSettings
 from utils.storage.sealing import CannotOpenError
