@@ -80,7 +80,7 @@ class VerificationPeer(verification_pb2_grpc.VerificationPeerServicer):
         assert tuple(check.event for check in checks) == events_of(self.service)
         if len(start.over) > wire.OVER_MAX:
             raise InvalidArgument(f"`over` may list at most {wire.OVER_MAX} runs")
-        within_final = tuple(map(self._forget_earlier_run, start.over))
+        within_final = self._forget_earlier_runs(start.over)
         peers = wire.peers_of(self.service, start.peers)
         with self.runs.begin(wire.run_id(start.run_id), wire.clock(start.clock), start.deadline_ms / 1_000) as run:
             run.peers = peers
@@ -142,12 +142,14 @@ class VerificationPeer(verification_pb2_grpc.VerificationPeerServicer):
         within_final, clock = self._forget(request)
         return pb.ForgetResponse(within_final=within_final, clock=clock_to_proto(clock.entries))
 
-    def _forget_earlier_run(self, request: pb.ForgetRequest) -> bool:
-        """The request has come with another order, which a bug must not fail. The run then expires instead."""
-        within_final = True
-        with isolated(self.service, request.run_id.order_id):
-            within_final, _ = self._forget(request)
-        return bool(within_final)
+    def _forget_earlier_runs(self, requests: Sequence[pb.ForgetRequest]) -> tuple[bool, ...]:
+        """The requests have come with another order, which a bug must not fail. Such a run expires instead."""
+        within_final = [True] * len(requests)
+        for position, request in enumerate(requests):
+            with isolated(self.service, request.run_id.order_id):
+                is_within, _ = self._forget(request)
+                within_final[position] = bool(is_within)
+        return tuple(within_final)
 
     def _forget(self, request: pb.ForgetRequest) -> tuple[bool, VectorClock]:
         """Evicts the run. Returns whether its clock is within the final one, and that clock. Raises InvalidArgument."""

@@ -28,6 +28,7 @@ def main() -> int:
     parser.add_argument("--failures-of", type=Path, metavar="FILE", help="select only the failures in a saved file")
     parser.add_argument("--sample", type=int, metavar="COUNT", help="run only this many of the selected cases")
     parser.add_argument("--seed", type=int, default=0, help="the seed that chooses the sample")
+    parser.add_argument("--also", nargs="+", type=Case.parse, default=[], metavar="CASE", help="add these to a sample")
     arguments = parser.parse_args()
     # The log fills the list of problems.
     os.environ["LOG_FORMAT"] = "text"
@@ -50,7 +51,7 @@ def _run_selected(arguments: argparse.Namespace) -> bool:
     if not cases:
         raise SystemExit("no case is selected")
     if arguments.sample:
-        cases = campaign.sample(cases, arguments.sample, arguments.seed)
+        cases = campaign.sample(cases, arguments.sample, arguments.seed) + arguments.also
     is_whole = not (arguments.patterns or arguments.failures_of or arguments.sample)
     return campaign.report(run_cases(cases), len(cases), PROGRAM, arguments.save, is_whole=is_whole)
 

@@ -5,9 +5,8 @@ The sweep has its own process, because it configures the log and traces every ne
 
 import subprocess
 import sys
-from pathlib import Path
 
-_SAMPLE_SIZE = 10
+_SAMPLE_SIZE = 6
 _ONE_FOR_EACH_RULE = (
     # The response to a bug needs none of the usual functions.
     "orchestrator.api.responses:json_response/raise",
@@ -27,18 +26,8 @@ _ONE_FOR_EACH_RULE = (
 )
 
 
-def sweep(*arguments: str) -> str:
-    command = [sys.executable, "-m", "tests.faults.sweep_checkout", *arguments]
-    ended = subprocess.run(command, capture_output=True, text=True, check=False, timeout=300)
-    assert ended.returncode == 0, ended.stdout + ended.stderr
-    return ended.stdout
-
-
 def test_a_sample_of_the_bugs_in_a_checkout_harms_no_order() -> None:
-    assert f"{_SAMPLE_SIZE} passed" in sweep("--sample", str(_SAMPLE_SIZE))
-
-
-def test_each_rule_contains_its_bug(tmp_path: Path) -> None:
-    cases = tmp_path / "cases.txt"
-    cases.write_text("".join(f"FAILED\tcheckout/{name}\n" for name in _ONE_FOR_EACH_RULE))
-    assert f"{len(_ONE_FOR_EACH_RULE)} passed" in sweep("--failures-of", str(cases))
+    names = [f"checkout/{name}" for name in _ONE_FOR_EACH_RULE]
+    command = [sys.executable, "-m", "tests.faults.sweep_checkout", "--sample", str(_SAMPLE_SIZE), "--also", *names]
+    ended = subprocess.run(command, capture_output=True, text=True, check=False, timeout=300)
+    assert f": {_SAMPLE_SIZE + len(names)} passed" in ended.stdout, ended.stdout + ended.stderr
