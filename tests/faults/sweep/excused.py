@@ -31,7 +31,6 @@ EXCUSED: Final = {
         "The response to a bug needs this code too. It never looks at an order, so it cannot fail for only one.",
     ),
     "checkout/fraud_detection.velocity:*._peak/[nt]*": "The next order of the same customer or card fails once, too.",
-    "checkout/suggestions.people:*/[nt]*": "The order gets other suggestions, which nothing can recognise as wrong.",
 }
 
 
