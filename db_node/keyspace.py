@@ -76,7 +76,7 @@ class Keyspace:
         """Reserves the copies. Votes BUSY if the stock is sufficient, but other orders have reserved too much of it."""
         if reasons := self.shortages(work, sold={}):
             return HoldResult(VoteKind.ABORT, reasons)
-        if any(quantity > int(self.stored[key].value) - self._reserved[key] for key, quantity in _by_key(work).items()):
+        if any(quantity > self._free(key) for key, quantity in _by_key(work).items()):
             return HoldResult(VoteKind.BUSY)
         self._reserved.update(_by_key(work))
         self._changed.update(dict.fromkeys(_by_key(work)))
@@ -233,6 +233,9 @@ class Keyspace:
         for key, value in integers.items():
             if key not in self.stored:
                 self._put(key, value)
+
+    def _free(self, key: str) -> int:
+        return int(self.stored[key].value) - self._reserved[key]
 
     def _title(self, key: str) -> str:
         """Returns the current title of the book with this key, for a message to the customer."""

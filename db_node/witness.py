@@ -21,7 +21,7 @@ from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import FailedPrecondition
 from utils.settings import stored as stored_settings
 from utils.two_phase_commit.convert import attempt_from_proto
-from utils.two_phase_commit.known_orders import known_order, newest_orders
+from utils.two_phase_commit.known_orders import known_orders, newest_orders
 
 
 def precedes_accepted_loss(machine: DatabaseMachine, position: int) -> bool:
@@ -55,7 +55,7 @@ class DatabaseWitness(witness_pb2_grpc.WitnessServiceServicer):
         machine, approved = self._machine, request.approved
         records = newest_orders(machine.records.by_order_id.values(), request.orders_max)
         return pb.Marks(
-            orders=[known_order(record) for record in records if record.position],
+            orders=known_orders(DB_NODE, records),
             finished_below=machine.records.finished.below,
             is_behind=bool(approved.order_id) and not machine.is_committed(approved.order_id, approved.position),
             identity=_identity(machine),

@@ -130,7 +130,7 @@ class LeaderEpoch:
         return attempt.epoch == self.epoch and order is not None and order.coordinator.has_abandoned(attempt)
 
     async def run(self) -> None:
-        """Runs until it is cancelled. Any exception is a bug that concerns no single order."""
+        """Runs until it is cancelled. Only a bug in the handling of failed steps raises an exception."""
         async with asyncio.TaskGroup() as tasks:
             self._tasks = tasks
             self._steps = StepSender(
@@ -148,7 +148,7 @@ class LeaderEpoch:
                 record_decision("decision found", decision)
                 self.take(decision.order_id, decision.position, None, pack_clock(last_clock(decision.history)))
             if not self._is_retiring:
-                self._polling = tasks.create_task(self._poll())
+                self._polling = tasks.create_task(keep_running(self._poll))
             for work in self._background:
                 tasks.create_task(keep_running(work.run, self.epoch))
             self.is_running = True

@@ -5,14 +5,15 @@ from typing import Final
 
 from order_executor.ports import Election
 from utils.domain.order import Reason
+from utils.identity.permissions import ORDER_EXECUTOR
 from utils.pb import witness_pb2 as pb, witness_pb2_grpc
 from utils.rpc.channel import StubChannel
 from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import ServiceError
 from utils.two_phase_commit.actions import OrderDecision
-from utils.two_phase_commit.convert import attempt_from_proto, attempt_to_proto
+from utils.two_phase_commit.convert import attempt_from_proto
 from utils.two_phase_commit.decision_log import PublishFinished, RecordDecision
-from utils.two_phase_commit.known_orders import newest_orders
+from utils.two_phase_commit.known_orders import known_orders, newest_orders
 
 _PAYMENT_TIMEOUT_S: Final = 0.5
 _INTERRUPTED: Final = (
@@ -46,9 +47,8 @@ class ExecutorWitness(witness_pb2_grpc.WitnessServiceServicer):
         marks = pb.Marks(
             finished_below=log.finished.below, is_behind=is_behind(), election=self._kind, epoch=status.epoch
         )
-        for it in newest_orders(log.page(0, log.retained_count), request.orders_max):
-            attempt = attempt_to_proto(it.attempt)
-            marks.orders.add(order_id=it.order_id, position=it.position, attempt=attempt, is_committed=it.commit)
+        decisions = newest_orders(log.page(0, log.retained_count), request.orders_max)
+        marks.orders.extend(known_orders(ORDER_EXECUTOR, decisions))
         with contextlib.suppress(ServiceError):
             marks.payment.CopyFrom(await self._payment.GetMarks(request, timeout=_PAYMENT_TIMEOUT_S))
         return marks

@@ -51,6 +51,7 @@ from utils.raft.consensus import ConsensusNode
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.links import Links
 from utils.rpc.server import RpcServer
+from utils.runtime.retries import keep_running
 from utils.runtime.tasks import Service, background
 from utils.storage.postgres_stand_in import StandIn
 
@@ -148,7 +149,7 @@ class QueueNode(Service):
         config = self._config
         yield self._follow_leadership()
         if self._check is not None:
-            yield self._check.run()
+            yield keep_running(self._check.run)
         yield from self._extension.background_work(config)
         if metrics.is_on():
             store = RecordStore(config.database_url, self._rows) if config.database_url else None

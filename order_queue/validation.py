@@ -142,7 +142,9 @@ def epoch(value: int) -> int:
 
 def held_order_ids(values: Sequence[str]) -> frozenset[str]:
     check_length("held_order_ids", values, 0, HELD_MAX)
-    return frozenset(order_id(value) for value in values)
+    for value in values:
+        order_id(value)
+    return frozenset(values)
 
 
 def handed_out_max(name: str, value: int) -> int:

@@ -28,10 +28,12 @@ from typing import Final
 from payment.commits import Commit, Commits, restore, restore_acknowledgements
 from payment.payments import Charge, Payments
 from payment.simulated_gateway import SimulatedGateway
+from utils.clocks.history import PAYMENT
 from utils.observe.logging import get_logger
 from utils.pb import two_phase_commit_pb2 as pb
 from utils.pb.two_phase_commit_pb2_grpc import CoordinatorServiceStub
 from utils.rpc.cluster import ClusterChannel
+from utils.rpc.containment import contained, is_service_error
 from utils.rpc.detours import Origin
 from utils.rpc.errors import ServiceError
 from utils.runtime.retries import Backoff, is_worth_logging, retry
@@ -105,9 +107,11 @@ class CommitReader:
 
     async def _restore_page(self, coordinator: CoordinatorServiceStub, after: int) -> pb.ListCommitsResponse:
         async def read_and_store() -> tuple[pb.ListCommitsResponse, int]:
-            page = await coordinator.ListCommits(pb.ListCommitsRequest(after=after), timeout=_TIMEOUT_S)
-            finished = watermark_from_proto(page.finished, page.finished_below)
-            return page, await self._store(Commits(tuple(map(_commit, page.orders)), finished.stored))
+            # A rebuild must be complete, so it cannot skip an order that meets a bug. It waits, and the service sells.
+            with contained(PAYMENT, passes=is_service_error):
+                page = await coordinator.ListCommits(pb.ListCommitsRequest(after=after), timeout=_TIMEOUT_S)
+                finished = watermark_from_proto(page.finished, page.finished_below)
+                return page, await self._store(Commits(tuple(map(_commit, page.orders)), finished.stored))
 
         backoff = Backoff(longest_s=_PAUSE_S_MAX)
         page, restored = await retry(read_and_store, on=ServiceError, backoff=backoff, on_failure=_log_failure)

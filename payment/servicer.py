@@ -4,13 +4,14 @@ from collections.abc import Callable, Iterable
 
 from payment.payments import CardPaymentState, Charge, Payments
 from payment.replicated_payments import ReplicatedPayments
+from utils.clocks.history import PAYMENT
 from utils.pb import payment_pb2 as pb, payment_pb2_grpc, witness_pb2_grpc
 from utils.pb.witness_pb2 import GetMarksRequest, Marks
 from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import NotFound
 from utils.two_phase_commit.convert import attempt_to_proto
 from utils.two_phase_commit.io.journal import JournalledParticipant
-from utils.two_phase_commit.known_orders import known_order
+from utils.two_phase_commit.known_orders import known_orders
 from utils.wire.convert import order_id_from_proto
 
 CAPTURES_MAX = 1_000
@@ -85,7 +86,7 @@ class PaymentServicer(payment_pb2_grpc.PaymentServiceServicer, witness_pb2_grpc.
     def _marks(self, pending_ids: Iterable[str]) -> Marks:
         held_ids = [attempt.order_id for attempt in self._records.in_doubt()]
         records = map(self._records.get, {*pending_ids, *held_ids})
-        orders = [known_order(record) for record in records if record is not None and record.position]
+        orders = known_orders(PAYMENT, filter(None, records))
         return Marks(orders=orders, finished_below=self._records.finished.below)
 
     def _needs_rebuild(self, captured_ids: Iterable[str]) -> bool:

@@ -4,7 +4,8 @@ A store is accused only of lacking something that it had before the other store 
 approved order is chosen before the marks are read, and the queue's state is compared with them afterwards.
 """
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from functools import partial
 
 import msgspec
 from msgspec.structs import asdict, replace
@@ -15,6 +16,7 @@ from utils.domain.order_number import order_number
 from utils.domain.shop_identity import ShopIdentity
 from utils.identity.permissions import DB_NODE, ORDER_EXECUTOR, ORDER_QUEUE, PAYMENT
 from utils.pb.witness_pb2 import Finding, KnownOrder, Marks
+from utils.rpc.skipped_orders import SkippedOrders
 
 # The marks of the stores that have responded, by store.
 Heard = Mapping[str, Marks]
@@ -77,8 +79,10 @@ def unlisted_commit(heard: Heard, queue: QueueMachine) -> KnownOrder | None:
     """Returns the oldest pending order that a participant has committed, and that the executors have not listed."""
     listed = {order.order_id for order in heard[ORDER_EXECUTOR].orders}
     known = [order for store in (DB_NODE, PAYMENT) if store in heard for order in heard[store].orders]
-    unlisted = [it for it in known if it.is_committed and it.order_id not in listed and queue.is_pending(it.order_id)]
-    return min(unlisted, key=lambda order: order.position, default=None)
+    unlisted = (order for order in known if order.is_committed and order.order_id not in listed)
+    return min(
+        _those(lambda order: queue.is_pending(order.order_id), unlisted), key=lambda order: order.position, default=None
+    )
 
 
 def find(heard: Heard, queue: QueueMachine, last_applied: int) -> list[Finding]:
@@ -121,6 +125,12 @@ def is_first_start(heard: Heard, queue: QueueMachine) -> bool:
     return is_empty and not identity_of(heard).version
 
 
+def _those(condition: Callable[[KnownOrder], bool], orders: Iterable[KnownOrder]) -> list[KnownOrder]:
+    """An order that meets a bug is no evidence of a loss, and must not keep the shop from opening."""
+    skipped = SkippedOrders(ORDER_QUEUE)
+    return [order for order in orders if skipped.matches(condition, order)]
+
+
 def _are_of_two_shops(heard: Heard) -> bool:
     return len({identity_in(heard, store).shop_id for store in (DB_NODE, POSTGRES)} - {""}) > 1
 
@@ -132,7 +142,8 @@ def _about_queue(heard: Heard, queue: QueueMachine, last_applied: int) -> Iterat
     last_command = last_applied if queue.last_command is None else queue.last_command
     lost = "The order queue is empty" if queue.last_command == 0 else "The order queue has lost its latest changes"
     for store, marks in heard.items():
-        lacking = [it for it in marks.orders if max(it.position, it.changed_index) > accepted and lacks(queue, it)]
+        recent = (it for it in marks.orders if max(it.position, it.changed_index) > accepted)
+        lacking = _those(partial(lacks, queue), recent)
         if lacking:
             number = order_number(max(order.position for order in lacking))
             yield Finding(store=ORDER_QUEUE, witness=store, cause=f"{lost}, but {NAMES[store]} has order {number}.")

@@ -26,7 +26,7 @@ pytestmark = [pytest.mark.not_in_ci, pytest.mark.system]
 # For each number of copies: the file, the line after which the bug goes, and the bug's condition.
 BUGS = {
     4: ("order_executor/order_in_flight.py", "        order = self.order\n", "order.quantity == 4"),
-    5: ("db_node/keyspace.py", "        busy = False\n", "sum(work.values()) == 5"),
+    5: ("db_node/keyspace.py", "            return HoldResult(VoteKind.BUSY)\n", "sum(work.values()) == 5"),
     6: (
         "payment/payments.py",
         "def work(self, transaction: Transaction) -> Charge:\n",

@@ -9,6 +9,7 @@ from typing import Any
 
 import pytest
 
+from order_executor.failing_steps import REPORTED_AFTER_S
 from order_executor.retry_policy import POLL_WAIT_S
 from order_executor.steps import FINISHED_DELAY_S
 from order_queue.queue_core import QueueCore
@@ -207,6 +208,7 @@ def test_an_order_for_which_a_participant_stays_busy_gives_up_its_place_and_can_
         await asyncio.sleep(1)
         async with shop.within(10, "a later order gets the only place"):
             assert (await shop.customers.buy()).is_approved
+        await asyncio.sleep(REPORTED_AFTER_S)
         assert "seats votes BUSY" in await shop.status()
         assert "seats votes BUSY" in await shop.customers.wait_of(order)
         await shop.customers.cancel(order)
