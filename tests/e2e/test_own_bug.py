@@ -34,7 +34,7 @@ BUGS = {
     ),
     7: ("order_queue/queue_core.py", '"a pending order has its content"\n', "record.order.quantity == 7"),
 }
-SERVICES = {4: "order_executor", 5: "database", 6: "payment"}
+SERVICES = {4: "order_executor", 5: "db_node", 6: "payment"}
 
 
 def copy_with_bugs(folder: Path, bugs: Iterable[tuple[str, str, str]], statement: str) -> None:
