@@ -360,8 +360,18 @@ class LeaderEpoch:
         return following
 
     def _after_failure(self, order: OrderInFlight, step: Step, error: ServiceError) -> list[Action]:
+        if self._orders.get(order.order_id) is not order:
+            return []
+        try:
+            return list(self._handle_failure(order, step, error))
+        except Exception as bug:  # noqa: BLE001 - repeating a step is always safe
+            self.failing.failed(order.order_id, step_name(step), report_bug(bug, ORDER_EXECUTOR, order.order_id))
+            self.set_aside.add_failure(order.order_id)
+            return [replace(step, tries=step.tries + 1)]
+
+    def _handle_failure(self, order: OrderInFlight, step: Step, error: ServiceError) -> list[Action]:
         coordinator = order.coordinator
-        if self._orders.get(order.order_id) is not order or coordinator.is_obsolete(step):
+        if coordinator.is_obsolete(step):
             return []
         self.failing.failed(order.order_id, step_name(step), error)
         is_outage = isinstance(error, PEER_ERRORS)
@@ -369,12 +379,6 @@ class LeaderEpoch:
         if is_worth_logging(failures):
             fields = coordinator.attempt.log_fields | {"participant": getattr(step, "participant", None)}
             log.warning("a step failed", step=type(step).__name__, **fields, tries=failures, error=str(error))
-        again = replace(step, tries=step.tries + 1)
         if isinstance(step, actions.TryAgain):
-            return [again]
-        try:
-            return list(order.handle(coordinator.failed if is_outage else coordinator.raised, step))
-        except Exception as bug:  # noqa: BLE001 - repeating a step is always safe
-            self.failing.failed(order.order_id, step_name(step), report_bug(bug, ORDER_EXECUTOR, order.order_id))
-            self.set_aside.add_failure(order.order_id)
-            return [again]
+            return [replace(step, tries=step.tries + 1)]
+        return order.handle(coordinator.failed if is_outage else coordinator.raised, step)

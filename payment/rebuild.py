@@ -36,6 +36,7 @@ from utils.rpc.cluster import ClusterChannel
 from utils.rpc.containment import contained, is_service_error
 from utils.rpc.detours import Origin
 from utils.rpc.errors import ServiceError
+from utils.rpc.skipped_orders import of_type
 from utils.runtime.retries import Backoff, is_worth_logging, retry
 from utils.runtime.tasks import background
 from utils.storage.durable_files import sync_directory
@@ -111,7 +112,8 @@ class CommitReader:
             with contained(PAYMENT, passes=is_service_error):
                 page = await coordinator.ListCommits(pb.ListCommitsRequest(after=after), timeout=_TIMEOUT_S)
                 finished = watermark_from_proto(page.finished, page.finished_below)
-                return page, await self._store(Commits(tuple(map(_commit, page.orders)), finished.stored))
+                commits = Commits(tuple(map(_commit, page.orders)), finished.stored)
+                return page, of_type(int, await self._store(commits))
 
         backoff = Backoff(longest_s=_PAUSE_S_MAX)
         page, restored = await retry(read_and_store, on=ServiceError, backoff=backoff, on_failure=_log_failure)

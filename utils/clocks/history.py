@@ -16,6 +16,7 @@ from typing import Final
 import msgspec
 
 from utils.clocks.vector_clock import ClockItems, VectorClock
+from utils.storage.formats import Codec
 
 ORCHESTRATOR: Final = "orchestrator"
 ORDER_QUEUE: Final = "order_queue"
@@ -75,9 +76,9 @@ class _Packed(msgspec.Struct, frozen=True, array_like=True, gc=False):
     number: int = 0
 
 
-_encoder = msgspec.msgpack.Encoder()
-_event_decoder = msgspec.msgpack.Decoder(_Packed)
-_clock_decoder: msgspec.msgpack.Decoder[dict[int | str, int]] = msgspec.msgpack.Decoder(dict[int | str, int])
+# A store sees only the packed bytes, so it could not tell that they are unreadable.
+_EVENT: Final = Codec(_Packed)
+_CLOCK: Final = Codec(dict[int | str, int])
 
 
 def pack(event: HistoryEvent) -> bytes:
@@ -86,13 +87,13 @@ def pack(event: HistoryEvent) -> bytes:
 
 @lru_cache(CACHED_MAX)
 def _packed_event(host: str, name: str, clock: ClockItems, epoch: int, number: int) -> bytes:
-    return _encoder.encode(_Packed(_NUMBERS.get(host, host), name, _numbered(clock), epoch, number))
+    return _EVENT.encode(_Packed(_NUMBERS.get(host, host), name, _numbered(clock), epoch, number))
 
 
 @lru_cache(CACHED_MAX)
 def unpack(data: bytes) -> HistoryEvent:
     """Raises msgspec.DecodeError if `data` is not the output of `pack`."""
-    packed = _event_decoder.decode(data)
+    packed = _EVENT.decode(data)
     return HistoryEvent(_name(packed.host), packed.name, _named(packed.clock), packed.epoch, packed.number)
 
 
@@ -104,13 +105,13 @@ def pack_clock(clock: VectorClock) -> PackedClock:
 # what is in the cache, and replicas store the same bytes.
 @lru_cache(CACHED_MAX)
 def _packed_clock(clock: ClockItems) -> PackedClock:
-    return _encoder.encode(_numbered(clock)) if clock else b""
+    return _CLOCK.encode(_numbered(clock)) if clock else b""
 
 
 @lru_cache(CACHED_MAX)
 def unpack_clock(data: PackedClock) -> VectorClock:
     """Raises msgspec.DecodeError if `data` is not the output of `pack_clock`."""
-    return _named(_clock_decoder.decode(data)) if data else VectorClock()
+    return _named(_CLOCK.decode(data)) if data else VectorClock()
 
 
 def last_clock(history: EventHistory) -> VectorClock:

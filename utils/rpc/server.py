@@ -4,6 +4,7 @@ import asyncio
 import contextlib
 import inspect
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from functools import partial
 from typing import Any, NoReturn, cast
 
 import grpc
@@ -205,11 +206,10 @@ class RpcServer:
         except Exception:  # noqa: BLE001 the type of the error depends on the deserializer
             cannot_serve(errors.InvalidArgument(f"{method}: the request cannot be decoded"), method, identity)
         try:
-            result = await run_unary(method, handler.unary_unary, request, timeout_s, identity)
+            response: bytes = await run_unary(method, partial(_serialized, handler), request, timeout_s, identity)
         except errors.PermissionDenied as error:
             record_denial(error, method, identity)
             raise
-        response: bytes = handler.response_serializer(result)
         return response
 
     def _unary(self, method: str) -> Callable[[bytes, Any], Any]:
@@ -383,3 +383,8 @@ class _StreamCalls:
         is_acknowledgement = not outcome.response and not outcome.status
         delay_s = call.acknowledgement_delay_ms / 1_000 if is_acknowledgement else 0.0
         self.outbox.put(outcome, len(outcome.response), delay_s=delay_s)
+
+
+async def _serialized(handler: Any, request: object, context: CallContext) -> Any:
+    """A method that returns no response has a bug like any other. Its caller must not wait as if for an outage."""
+    return handler.response_serializer(await handler.unary_unary(request, context))

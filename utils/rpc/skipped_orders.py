@@ -74,10 +74,9 @@ class SkippedOrders:
 
     def matches(self, condition: Callable[[_Order], bool], order: _Order) -> bool:
         """Returns False if the order is skipped."""
-        is_match = False
         with self.on_bug(order.order_id, order.position):
-            is_match = of_type(bool, condition(order))
-        return is_match
+            return of_type(bool, condition(order))
+        return False
 
     def require_none(self) -> None:
         """Raises Internal, which names a skipped order."""

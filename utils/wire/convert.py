@@ -81,10 +81,9 @@ def payment_method_to_proto(method: PaymentMethod) -> order_pb2.PaymentMethod.Va
 
 def payment_method_from_proto(number: order_pb2.PaymentMethod.ValueType) -> PaymentMethod:
     """Raises InvalidArgument for an unspecified or unknown method."""
-    try:
-        return _METHODS_FROM_PROTO[number]
-    except KeyError:
-        raise InvalidArgument(f"payment_method {number} is not known") from None
+    if number not in _METHODS_FROM_PROTO:
+        raise InvalidArgument(f"payment_method {number} is not known")
+    return _METHODS_FROM_PROTO[number]
 
 
 def clock_to_proto(clock: dict[str, int]) -> vector_clock_pb2.VectorClock:

@@ -23,4 +23,4 @@ def raft_errors() -> Iterator[None]:
     except errors.ProposalRefusedError as error:
         raise ResourceExhausted(str(error)) from error
     except (errors.CommandFailedError, errors.SnapshotFailedError) as error:
-        raise Internal(str(error), reported="true", proposed="false") from error
+        raise Internal(str(error), reported="true") from error

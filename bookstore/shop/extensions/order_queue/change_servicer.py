@@ -25,6 +25,7 @@ from utils.pb import change_pb2 as pb, change_pb2_grpc
 from utils.rpc.containment import contained
 from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import FailedPrecondition, Internal, PermissionDenied, ServiceError
+from utils.rpc.skipped_orders import of_type
 
 log = get_logger()
 
@@ -67,6 +68,7 @@ class OrderChanger:
                         log.info("order changed", order_id=order_id, change=change.name, operator=operator, **clock)
                     return result
             # The order was evicted after it was read, so the next command must carry its record.
+            assert isinstance(outcome, queue_commands.InArchive), "a change has no other outcome"
 
     async def until_settled(self, record: ShopRecord, deadline: float) -> ShopRecord:
         """Waits until the executors have closed the order's bill, refunded it and restocked it. Raises Unavailable."""
@@ -91,7 +93,7 @@ class OrderChanger:
         bounds = None if change.is_always_accepted else self._replica.bounds
         if bounds is not None and (out_of_memory := self._machine.out_of_memory()):
             return out_of_memory
-        archived = change.logged(record) if is_archived else None
+        archived = of_type(ShopRecord, change.logged(record)) if is_archived else None
         command = commands.ChangeOrder(record.order_id, change, at_ms, operator, bounds, archived)
         result: commands.ChangeResult = await self._replica.propose(command, context)
         return result

@@ -85,7 +85,7 @@ class FulfilmentServicer(ShopServicer, fulfilment_pb2_grpc.FulfilmentServiceServ
         }
         unrecorded: Counter[str] = Counter()
         skipped = SkippedOrders(ORDER_QUEUE)
-        async for record in unarchived.completed():
+        async for record in unarchived.completed(skipped):
             unrecorded.update(name for name, wanted in filters.items() if skipped.matches(wanted.includes, record))
         archived = dict.fromkeys(filters, 0)
         if archive := self._replica.archive:
@@ -131,7 +131,7 @@ class FulfilmentServicer(ShopServicer, fulfilment_pb2_grpc.FulfilmentServiceServ
         committed: Counter[str] = Counter()
         changing = await unarchived.pending_copies(wanted)
         skipped = SkippedOrders(ORDER_QUEUE)
-        async for record in unarchived.completed():
+        async for record in unarchived.completed(skipped):
             if not wanted or any(item.book_key in wanted for item in record.items):
                 with skipped.on_bug(record.order_id, record.position):
                     committed.update(of_type(dict, committed_copies(record)))
@@ -164,7 +164,7 @@ class FulfilmentServicer(ShopServicer, fulfilment_pb2_grpc.FulfilmentServiceServ
         unarchived = await _unarchived(self._replica, context, with_pending=False)
         sums: list[EntrySum] = []
         skipped = SkippedOrders(ORDER_QUEUE)
-        async for record in unarchived.completed():
+        async for record in unarchived.completed(skipped):
             with skipped.on_bug(record.order_id, record.position):
                 sums += _entry_sums(record, boundaries)
         skipped.require_none()
@@ -221,7 +221,7 @@ async def _list_orders(
             continue
         if isinstance(stored, SkippedOrder):
             skipped.add(stored)
-        elif skipped.matches(wanted.includes, record := replica.machine.marked(stored)):
+        elif record := unarchived.matching(wanted, stored, skipped):
             found.append(record)
     found.sort(key=wanted.rank)
 

@@ -15,7 +15,7 @@ from bookstore.shop.rules.orders.order_filter import RecordFilter
 from bookstore.shop.rules.record.shop_record import ShopRecord
 from utils.domain.order_record import OrderRecord
 from utils.rpc.errors import Unavailable
-from utils.rpc.skipped_orders import SkippedOrders
+from utils.rpc.skipped_orders import SkippedOrders, of_type
 
 # Every call decodes all unrecorded orders. With more than this, lists would slow down the recorder's catching up.
 _UNRECORDED_MAX: Final = 2_000
@@ -40,10 +40,12 @@ class UnarchivedOrders:
         self._unrecorded_ids = machine.unrecorded_ids()
         self.read_ids: set[str] = set()
 
-    async def completed(self) -> AsyncIterator[ShopRecord]:
+    async def completed(self, skipped: SkippedOrders) -> AsyncIterator[ShopRecord]:
         """Yields the latest record of each unrecorded order, unless it has been evicted since."""
         for number, order_id in enumerate(self._unrecorded_ids, 1):
-            record = self._machine.record(order_id)
+            record = None
+            with skipped.on_bug(order_id):
+                record = self._machine.record(order_id)
             if record is not None:
                 self.read_ids.add(order_id)
                 yield record
@@ -53,11 +55,21 @@ class UnarchivedOrders:
     async def find(self, wanted: RecordFilter, count: int, skipped: SkippedOrders) -> list[ShopRecord]:
         """Returns the first `count` matching orders. One for which the filter meets a bug is added to `skipped`."""
         found = await self._find_pending(wanted, count, skipped)
-        async for record in self.completed():
-            if skipped.matches(wanted.includes, record):
+        async for record in self.completed(skipped):
+            if self.matching(wanted, record, skipped):
                 bisect.insort(found, record, key=wanted.rank)
                 del found[count:]
         return found
+
+    def matching(self, wanted: RecordFilter, record: OrderRecord, skipped: SkippedOrders) -> ShopRecord | None:
+        """Returns the record as a list shows it, or None if the filter leaves it out or it meets a bug."""
+        with skipped.on_bug(record.order_id, record.position):
+            marked = of_type(ShopRecord, self._machine.marked(record))
+            # The caller sorts by this key.
+            of_type(int, wanted.rank(marked))
+            if of_type(bool, wanted.includes(marked)):
+                return marked
+        return None
 
     async def pending_copies(self, book_keys: Collection[str]) -> Counter[str]:
         """Returns the copies that pending orders want of these books. No keys means all books."""
@@ -74,8 +86,7 @@ class UnarchivedOrders:
     async def _find_pending(self, wanted: RecordFilter, count: int, skipped: SkippedOrders) -> list[ShopRecord]:
         found: list[ShopRecord] = []
         for number, pending in enumerate(self._pending_in_range(wanted), 1):
-            record = self._machine.marked(pending)
-            if skipped.matches(wanted.includes, record):
+            if (record := self.matching(wanted, pending, skipped)) is not None:
                 self.read_ids.add(record.order_id)
                 found.append(record)
                 if len(found) == count:
