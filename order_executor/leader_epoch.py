@@ -32,7 +32,7 @@ from utils.domain.order import QueuedOrder
 from utils.observe import metrics, tracing
 from utils.observe.counters import count
 from utils.observe.logging import get_logger
-from utils.rpc.containment import report_bug
+from utils.rpc.containment import isolated, report_bug
 from utils.rpc.errors import PEER_ERRORS, FailedPrecondition, ServiceError
 from utils.runtime.retries import is_worth_logging, keep_running
 from utils.two_phase_commit import actions
@@ -308,8 +308,9 @@ class LeaderEpoch:
             log.error("alarm: the order cannot be completed", order_id=order.order_id, epoch=self.epoch, why=alarm.what)
 
     def _note_abandoned(self, order: OrderInFlight, action: actions.TryAgain) -> None:
-        clocks = logged_clocks(order.clock.history)
-        log.info("attempt abandoned", **action.attempt.log_fields, why=action.why, event_clocks=clocks)
+        with isolated(ORDER_EXECUTOR, order.order_id):
+            clocks = logged_clocks(order.clock.history)
+            log.info("attempt abandoned", **action.attempt.log_fields, why=action.why, event_clocks=clocks)
         votes = order.coordinator.votes
         have_all_responded = all(votes.get(participant) for participant in self.participants)
         order.refused_attempts = order.refused_attempts + 1 if have_all_responded else 0
@@ -345,11 +346,11 @@ class LeaderEpoch:
 
     async def _try(self, order: OrderInFlight, step: Step) -> list[Action]:
         if step.tries:
-            metrics.record("bookstore.retries")
             if order.order_id in self.set_aside:
                 await self.set_aside.wait_for_turn(order.order_id)
             else:
                 await asyncio.sleep(BACKOFF.delay_s(step.tries))
+            metrics.record("bookstore.retries")
         is_client = isinstance(step, actions.SendPrepare | actions.SendDecision | actions.Complete)
         with tracing.span(type(step).__name__, is_client=is_client):
             following = await self._steps.send(order, step)

@@ -74,8 +74,8 @@ class QueueMachine(RetainedOrders):
         copy.apply(_ABOVE_ALL_INDEXES if self.last_command is None else self.last_command + 1, command)
         # Snapshots and evictions name no order, so this is the last chance to try them on these orders.
         copy.restore(copy.snapshot())
-        for order_id in order_ids:
-            copy.record(order_id)
+        for order_id in copy.completed_ids():
+            assert copy.record(order_id) is not None, "a completed order can be read"
         copy._mark_recorded(_ABOVE_ALL_INDEXES)  # noqa: SLF001
         copy._evict(_ABOVE_ALL_INDEXES, len(order_ids))  # noqa: SLF001
 

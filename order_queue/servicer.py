@@ -21,6 +21,7 @@ from utils.pb import order_queue_pb2 as pb
 from utils.rpc.containment import report_bug
 from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import FailedPrecondition, Internal, NotLeader, ResourceExhausted
+from utils.rpc.skipped_orders import of_type
 from utils.two_phase_commit.convert import watermark_to_proto
 from utils.two_phase_commit.watermark import EXCEPTIONS_LEVEL
 from utils.wire.convert import onward_clock_to_proto, packed_history_from_proto, queued_order_to_proto
@@ -249,7 +250,7 @@ def _log_fields(record: OrderRecord) -> dict[str, object]:
 def _claimed_order(record: OrderRecord) -> pb.ClaimedOrder:
     assert record.order is not None, "a pending order has its content"
     return pb.ClaimedOrder(
-        order=queued_order_to_proto(record.order),
+        order=of_type(pb.QueuedOrder, queued_order_to_proto(record.order)),
         position=record.position,
         clock=onward_clock_to_proto(record.history),
     )

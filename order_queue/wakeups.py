@@ -1,6 +1,7 @@
 """Lets calls on this node wait until a relevant command has been applied."""
 
 import asyncio
+import itertools
 from collections.abc import Callable
 from typing import Final
 
@@ -69,8 +70,9 @@ class Wakeups:
             _resume(woken)
 
     def wake_all(self) -> None:
-        for topic in list(self._waiting):
-            self.wake(topic)
+        waiting, self._waiting = self._waiting, {}
+        for woken in itertools.chain.from_iterable(waiting.values()):
+            _resume(woken)
 
 
 class WakingMachine:

@@ -116,6 +116,9 @@ class ParticipantCore(Generic[Work]):
         self._host = host
 
     def prepare(self, attempt: Attempt, position: int, work: Work, clock: PackedClock = b"") -> Vote:
+        if work is None:
+            # A record stores None when nothing is held, so this order could get a vote, but never its commit.
+            raise TypeError("the work of a Prepare must not be None")
         before = self._records.get(attempt.order_id)
         vote, record = self._vote(before, attempt, position, work)
         history = self._store(before, record, clock)

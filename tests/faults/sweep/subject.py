@@ -14,6 +14,7 @@ from tests.faults.system.added_participant import Seats
 from tests.faults.system.customers import STOCK, Order
 from tests.faults.system.shop import SimulatedShop
 from tests.faults.system.world.loop import current_process
+from tests.faults.system.world.postgres import Tables
 from utils.db_client.keys import stock_key
 from utils.source import PACKAGES
 
@@ -47,6 +48,9 @@ class Subject:
         itself must get the order in a batch, return it or a snapshot of it, or be for the order's own book.
         """
         if current_process().name in (self._shop.terminal.name, self._shop.orchestrator.name):
+            return False
+        # The real PostgreSQL runs SQL where its model calls the shop's filter.
+        if any(caller.f_code is Tables.find.__code__ for caller in _stack(frame)):
             return False
         arguments = _arguments(frame)
         own_texts = [*_texts(arguments, in_collections=True), *_texts([result], in_collections=False)]
