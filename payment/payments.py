@@ -14,9 +14,9 @@ import msgspec
 from payment.retention import Retention
 from payment.simulated_gateway import SimulatedGateway
 from utils.clocks.history import PAYMENT, append_event, unpack_clock
+from utils.codec import Codec
 from utils.domain.order import PaymentInstrument
 from utils.rpc.errors import FailedPrecondition
-from utils.storage.formats import Codec
 from utils.two_phase_commit.messages import Attempt, Compensated, Compensation, Transaction, VoteKind
 from utils.two_phase_commit.participant import HoldResult
 

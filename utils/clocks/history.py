@@ -16,7 +16,7 @@ from typing import Final
 import msgspec
 
 from utils.clocks.vector_clock import ClockItems, VectorClock
-from utils.storage.formats import Codec
+from utils.codec import Codec
 
 ORCHESTRATOR: Final = "orchestrator"
 ORDER_QUEUE: Final = "order_queue"

@@ -74,9 +74,7 @@ class SkippedOrders:
 
     def matches(self, condition: Callable[[_Order], bool], order: _Order) -> bool:
         """Returns False if the order is skipped."""
-        with self.on_bug(order.order_id, order.position):
-            return of_type(bool, condition(order))
-        return False
+        return self.map(condition, [order], bool) == [True]
 
     def require_none(self) -> None:
         """Raises Internal, which names a skipped order."""

@@ -59,22 +59,6 @@ def decode_header(payload: bytes, kind: type[T], *, what: str, known: int, path:
     return msgspec.msgpack.decode(payload, type=kind)
 
 
-class Codec(Generic[T]):
-    """Encodes values of one type as msgpack, for a store that has its version elsewhere."""
-
-    def __init__(self, kind: type[T]) -> None:
-        self.decode = msgspec.msgpack.Decoder(kind).decode
-
-    def encode(self, value: T) -> bytes:
-        """Raises msgspec.ValidationError, with the field's name, if the result could not be decoded.
-
-        msgspec checks types only when it decodes. It would store a float in an integer's field without an error.
-        """
-        data = msgspec.msgpack.encode(value)
-        self.decode(data)
-        return data
-
-
 class Format(Generic[T]):
     def __init__(self, what: str, kind: Any, *, version: int) -> None:
         """`what` is the name used in error messages, and `kind` is the type of the values to encode.

@@ -161,17 +161,18 @@ def explore_watermark(scenario: str, mutant: str = "") -> Explored:
 def _apply(snapshot: bytes, command: bytes) -> tuple[bytes, Any]:
     database = DatabaseMachine()
     database.restore(snapshot)
-    (response,) = database.apply(1, command)
+    responses: Any = database.apply(1, command)
     # The order in which the records were written makes no difference, and would multiply the states.
     database.records.by_order_id = dict(sorted(database.records.by_order_id.items()))
-    return database.snapshot(), response
+    return database.snapshot(), responses[0]
 
 
 def _stock(snapshot: bytes, book: str) -> tuple[int, int]:
     database = DatabaseMachine()
     database.restore(snapshot)
     entry = database.keyspace.get(stock_key(book))
-    return entry.value, entry.reserved
+    assert entry is not None
+    return int(entry.value), entry.reserved
 
 
 def _record(snapshot: bytes, command: Any) -> tuple[bytes, OrderDecision | None]:

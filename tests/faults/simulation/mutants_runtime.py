@@ -281,9 +281,9 @@ def applies_no_op_entries(patch: pytest.MonkeyPatch) -> None:
 def compacts_the_log_before_the_snapshot_is_durable(patch: pytest.MonkeyPatch) -> None:
     """Mutant: the log is compacted before the snapshot is durable, so a power cut can lose entries."""
 
-    async def save(self: Applier, snapshot: RaftSnapshot, compactable_index: int) -> bool:
+    async def save(self: Applier, snapshot: RaftSnapshot, compactable_index: int) -> None:
         self._tell(lambda core: core.compact(compactable_index))
-        return await original(self, snapshot, compactable_index)
+        await original(self, snapshot, compactable_index)
 
     original = Applier._save
     patch.setattr(Applier, "_save", save)

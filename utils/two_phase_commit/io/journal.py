@@ -10,6 +10,7 @@ from types import MappingProxyType
 from typing import Any, Generic, Protocol, TypeVar
 
 from utils.clocks.history import PAYMENT, EventHistory
+from utils.codec import Codec
 from utils.raft.io.failure import DISK_FAILED, INVARIANT_BROKEN, end_process
 from utils.rpc.batching import Batcher
 from utils.rpc.containment import contained
@@ -17,7 +18,7 @@ from utils.rpc.errors import ResourceExhausted, ServiceError
 from utils.runtime import endless_loops
 from utils.storage.disk_watcher import SLOW_WRITE_S, DiskWatcher
 from utils.storage.durable_files import sync_directory
-from utils.storage.formats import Codec, FormatTooNewError
+from utils.storage.formats import FormatTooNewError
 from utils.two_phase_commit.messages import (
     Acknowledgement,
     Attempt,
