@@ -1,6 +1,6 @@
 """The database's replicated state machine, and the commands in its log."""
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import chain, islice, starmap
 from typing import assert_never
 
@@ -16,7 +16,7 @@ from utils.domain.movements import MovementCause
 from utils.domain.order_ids import OrderIds, order_ids_in
 from utils.storage.formats import Format
 from utils.two_phase_commit.actions import OrderDecision
-from utils.two_phase_commit.decision_log import Command as DecisionCommand, has_exceptions
+from utils.two_phase_commit.decision_log import Command as DecisionCommand, DecisionLog, has_exceptions
 from utils.two_phase_commit.fenced_log import NO_EPOCH, Epoch, FencedLog
 from utils.two_phase_commit.messages import Acknowledgement, Attempt, Decide, Decision, Vote
 from utils.two_phase_commit.participant import MemoryRecords, ParticipantCore, Phase, Record
@@ -203,7 +203,8 @@ class DatabaseMachine:
 
     def check_snapshot(self, snapshot: bytes) -> None:
         state, parts = _decode_snapshot(snapshot)
-        DatabaseMachine(state)
+        if state.decisions is not None:
+            DecisionLog().check_snapshot(state.decisions)
         for part in chain([state.stored], parts):
             for stored in part.values():
                 stock_history.unpack(stored.history)
@@ -213,21 +214,20 @@ class DatabaseMachine:
         self.changes.record(index, self.keyspace.take_changed())
         return result
 
-    def dry_run(self, command: bytes) -> None:
-        """Implements utils.raft.state_machine.Checked. The copy has the orders that the command names, and all keys."""
-        order_ids = order_ids_in(command)
+    def dry_run(self, entries: Sequence[bytes]) -> None:
+        """Implements utils.raft.state_machine.Checked. The copy has the orders that the entries name, and all keys."""
+        order_ids = order_ids_in(entries)
         records = {order_id: record for order_id in order_ids if (record := self.records.get(order_id))}
         written: dict[str, StoredValue] = {}
         copy = DatabaseMachine(_State(written, {}, records, self.records.finished, self.executors.epoch))
         copy.executors.decisions = self.executors.decisions.copy_with(order_ids)
         copy.keyspace.overlay(self.keyspace)
-        copy.apply(1, command)
-        # Only what the command has written is read back.
+        for index, entry in enumerate(entries, 1):
+            copy.apply(index, entry)
+        # Only what the entries have written is read back.
         copy.keyspace.stored = written
-        copy.restore(copy.snapshot())
-        for stored in written.values():
-            stock_history.unpack(stored.history)
-        # An abort can enter the log before this command is applied, and its own dry run then finds no hold.
+        self.check_snapshot(copy.snapshot())
+        # An abort can enter the log before a Prepare is applied, and its own dry run then finds no hold.
         copy._apply(Decide(tuple(Decision(attempt, commit=False) for attempt in copy.records.in_doubt)))
 
     def _apply(self, command: Command) -> Result:

@@ -44,7 +44,7 @@ class OrderInFlight:
                 if isinstance(action, Propose):
                     # The log will refuse a decision that meets a bug, but a proposed one can never be abandoned. Only
                     # if the bug shows now can the order give up its holds.
-                    DecisionLog().dry_run(encode([RecordDecision(action.decision)]))
+                    DecisionLog().apply(1, encode([RecordDecision(action.decision)]))
         except Exception:
             vars(self.coordinator).update(before)
             raise

@@ -61,9 +61,9 @@ class QueueMachine(RetainedOrders):
         self.is_activation_last = isinstance(decoded, commands.Activate)
         return self._execute(self.last_command, decoded)
 
-    def dry_run(self, command: bytes) -> None:
-        """Implements utils.raft.state_machine.Checked. The copy has the orders that the command names."""
-        order_ids = order_ids_in(command)
+    def dry_run(self, entries: Sequence[bytes]) -> None:
+        """Implements utils.raft.state_machine.Checked. The copy has the orders that the entries name."""
+        order_ids = order_ids_in(entries)
         copy = self._copy_without_orders()
         copy.queue.restore(filter(None, map(self.queue.pending_record, order_ids)))
         for order_id in order_ids:
@@ -71,7 +71,9 @@ class QueueMachine(RetainedOrders):
                 copy._keep(record)  # noqa: SLF001
             elif self.is_evicted(order_id):
                 copy._evicted.add(order_id)  # noqa: SLF001
-        copy.apply(_ABOVE_ALL_INDEXES if self.last_command is None else self.last_command + 1, command)
+        next_index = _ABOVE_ALL_INDEXES // 2 if self.last_command is None else self.last_command + 1
+        for index, entry in enumerate(entries, next_index):
+            copy.apply(index, entry)
         # Snapshots and evictions name no order, so this is the last chance to try them on these orders.
         copy.restore(copy.snapshot())
         for order_id in copy.completed_ids():

@@ -7,7 +7,7 @@ command carries the leader's simulated gateway, because the nodes' settings diff
 import contextlib
 import sqlite3
 import zlib
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import chain
 from typing import Final, assert_never
 
@@ -118,18 +118,19 @@ class PaymentMachine:
             self.retention.release_free_pages()
         return result
 
-    def dry_run(self, command: bytes) -> None:
+    def dry_run(self, entries: Sequence[bytes]) -> None:
         """Implements utils.raft.state_machine.Checked, with a transaction that is rolled back."""
-        order_ids = order_ids_in(command)
-        decoded = COMMAND.decode(command)
+        order_ids = order_ids_in(entries)
+        commands = list(map(COMMAND.decode, entries))
         is_rebuilding = self.is_rebuilding
         self.journal.database.execute("BEGIN")
         try:
-            self._apply(decoded.change, decoded.gateway)
-            # An abort can enter the log before this command is applied, and its own dry run then finds no hold.
+            for command in commands:
+                self._apply(command.change, command.gateway)
+            # An abort can enter the log before a Prepare is applied, and its own dry run then finds no hold.
             held = filter(None, map(self.records.get, order_ids))
             aborts = tuple(Decision(record.attempt, commit=False) for record in held if record.work is not None)
-            self._apply(Decide(aborts), decoded.gateway)
+            self._apply(Decide(aborts), commands[-1].gateway)
         finally:
             self.journal.database.rollback()
             self.is_rebuilding = is_rebuilding

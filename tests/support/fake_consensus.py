@@ -42,7 +42,7 @@ class FakeConsensus:
         self._require_leader()
         if term not in (None, self.status.term):
             raise NotLeaderError(self.status.leader_id, self.status.leader_address)
-        if self._trial is not None and (error := self._trial(command)) is not None:
+        if self._trial is not None and (error := self._trial.errors([command])[0]) is not None:
             raise error
         self.commands.append(command)
         await self.majority.wait()

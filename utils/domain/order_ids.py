@@ -3,6 +3,7 @@
 import re
 from array import array
 from bisect import bisect_left
+from collections.abc import Iterable
 
 # Only the first 16 hexadecimal digits (eight bytes) of an id are kept. Ids are keyed hashes or random, so two orders
 # collide with a probability of 2**-64.
@@ -15,9 +16,9 @@ _BUCKET_DIGITS = 3
 _ENCODED_ID = re.compile(rb"\xd9\x20([0-9a-f]{32})")
 
 
-def order_ids_in(command: bytes) -> list[str]:
-    """Returns the ids that an encoded command names in any field, so that no table of the commands is needed."""
-    return [order_id.decode() for order_id in dict.fromkeys(_ENCODED_ID.findall(command))]
+def order_ids_in(commands: Iterable[bytes]) -> list[str]:
+    """Returns the ids that encoded commands name in any field, so that no table of the commands is needed."""
+    return [order_id.decode() for order_id in dict.fromkeys(_ENCODED_ID.findall(b"".join(commands)))]
 
 
 class OrderIds:

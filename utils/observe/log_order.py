@@ -46,7 +46,7 @@ def _order_in(frame: FrameType) -> str:
             value = attrgetter(path)(SimpleNamespace(**frame.f_locals))
             if match := _ORDER_ID.fullmatch(value):
                 return match[0]
-    # A dry run has the ids of its command's orders. The executors send the orders of a failed batch again, each alone.
+    # A dry run has the ids of its commands' orders. The orders of a failed batch are tried again, each alone.
     match frame.f_locals.get("order_ids"):
         case [str(order_id)] if _ORDER_ID.fullmatch(order_id):
             return order_id

@@ -1,6 +1,6 @@
 """The state machine that a service implements. All nodes of a cluster apply the same commands to it."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Any, Protocol, runtime_checkable
 
 
@@ -42,10 +42,10 @@ class Checked(Protocol):
     Without it, a command for which `apply` raises an exception crashes every node, and again at each restart.
     """
 
-    def dry_run(self, command: bytes) -> None:
-        """Applies the command to a scratch copy of what it touches, and reads that copy back. The state is unchanged.
+    def dry_run(self, commands: Sequence[bytes], /) -> None:
+        """Applies the commands to a scratch copy of what they touch, and reads that copy back. The state is unchanged.
 
-        The leader calls this for every proposal, and keeps the command out of the log if it raises an exception.
+        The leader calls this for every batch of proposals, and keeps a command that raises out of the log.
         """
 
     def check_snapshot(self, snapshot: bytes) -> None:

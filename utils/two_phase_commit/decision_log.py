@@ -100,11 +100,12 @@ class DecisionLog:
         """Applies a batch of commands, and returns the result of `record` for each."""
         return [self.record(part) for part in COMMANDS.decode(command)]
 
-    def dry_run(self, command: bytes) -> None:
+    def dry_run(self, entries: Sequence[bytes]) -> None:
         """Implements utils.raft.state_machine.Checked."""
-        order_ids = order_ids_in(command)
+        order_ids = order_ids_in(entries)
         copy = self.copy_with(order_ids)
-        copy.apply(0, command)
+        for entry in entries:
+            copy.apply(0, entry)
         copy.restore(copy.snapshot())
 
     def check_snapshot(self, snapshot: bytes) -> None:

@@ -118,7 +118,7 @@ def test_a_record_with_a_bill_is_never_read_as_the_smaller_type():
 
 def test_a_lost_queue_does_not_continue_as_a_live_shop():
     with pytest.raises(ForeignFormatError, match="the identity of a live shop"):
-        QueueMachine().dry_run(log_format.encode(Resume(100_000, "series", ALL_POSITIONS)))
+        QueueMachine().dry_run([log_format.encode(Resume(100_000, "series", ALL_POSITIONS))])
 
 
 async def test_an_order_that_needs_a_bill_is_refused():

@@ -5,7 +5,7 @@ This is the only way into a log, with either engine, so it is also where every c
 
 import asyncio
 from collections import deque
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, TypeVar
 
 from utils.raft.core.core import RaftCore
@@ -42,25 +42,37 @@ class Proposal:
         self.future: asyncio.Future[Any] = asyncio.get_running_loop().create_future()
 
 
-# Returns the error with which a command is refused, or None if it may enter the log.
-Trial = Callable[[bytes], Exception | None]
+class Trial:
+    """Keeps the commands that fail their dry run out of the log, where they would crash every node."""
+
+    def __init__(self, dry_run: Callable[[Sequence[bytes]], None], cluster_id: str) -> None:
+        """`cluster_id` names the service in the report of a bug."""
+        self._dry_run = dry_run
+        self._cluster_id = cluster_id
+
+    def errors(self, commands: Sequence[bytes]) -> list[Exception | None]:
+        """Returns the error with which each command is refused, or None. The usual batch needs only one dry run."""
+        try:
+            self._dry_run(commands)
+        except Exception as bug:  # noqa: BLE001 - it is reported
+            if len(commands) == 1:
+                return [self._refusal(bug)]
+            errors = [self.errors([command])[0] for command in commands]
+            if any(errors):
+                return errors
+            # The commands fail only together, so the first goes ahead alone.
+            return [None, *(self._refusal(bug) for _ in commands[1:])]
+        return [None] * len(commands)
+
+    def _refusal(self, bug: Exception) -> Exception:
+        if isinstance(bug, FormatTooNewError):
+            return bug
+        return CommandFailedError(report_bug(bug, self._cluster_id).message)
 
 
 def trial_of(machine: StateMachine, cluster_id: str) -> Trial | None:
-    """Returns None if the machine has no dry run. `cluster_id` names the service in the report of a bug."""
-    if not isinstance(machine, Checked):
-        return None
-
-    def trial(command: bytes) -> Exception | None:
-        try:
-            machine.dry_run(command)
-        except FormatTooNewError as error:
-            return error
-        except Exception as bug:  # noqa: BLE001 - in the log, this command would crash every node
-            return CommandFailedError(report_bug(bug, cluster_id).message)
-        return None
-
-    return trial
+    """Returns None if the machine has no dry run."""
+    return Trial(machine.dry_run, cluster_id) if isinstance(machine, Checked) else None
 
 
 class Proposals:
@@ -106,12 +118,15 @@ class Proposals:
             proposal = self.waiting.popleft()
             if proposal.future.done():
                 self._end(proposal)
-            elif self._trial is not None and (error := self._trial(proposal.command)) is not None:
-                self._end(proposal, error=error)
             else:
                 taken.append(proposal)
                 size += len(proposal.command)
-        return taken
+        if self._trial is None or not taken:
+            return taken
+        for proposal, error in zip(taken, self._trial.errors([it.command for it in taken]), strict=True):
+            if error is not None:
+                self._end(proposal, error=error)
+        return [proposal for proposal in taken if not proposal.future.done()]
 
     def propose(self, core: RaftCore, leader_address: str | None) -> None:
         """Appends all waiting proposals to the core's log, as one batch."""

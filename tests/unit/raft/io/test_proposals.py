@@ -1,7 +1,6 @@
 """The outcomes of proposals. The core is real, and the test simulates the rest of the cluster."""
 
 import asyncio
-from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -17,7 +16,7 @@ from utils.raft.errors import (
     ProposalRefusedError,
 )
 from utils.raft.io import proposals as module
-from utils.raft.io.proposals import Proposal, Proposals
+from utils.raft.io.proposals import Proposal, Proposals, Trial
 
 
 def _leader() -> RaftCore:
@@ -142,22 +141,31 @@ async def test_a_batch_is_bounded_in_bytes_but_holds_one_command_at_least() -> N
     assert proposals.take(80) == []
 
 
-async def test_a_command_that_fails_its_dry_run_stays_out_of_the_log_and_the_others_enter_it() -> None:
-    machine = SimpleNamespace(dry_run=lambda command: {b"good": None}[command], check_snapshot=lambda _: None)
-    core, proposals = _leader(), Proposals(module.trial_of(machine, "counter"))
-    bad = proposals.add(b"bad", None)
-    proposals.add(b"good", None)
+@pytest.mark.parametrize(
+    ("commands", "passing"),
+    [([b"one", b"bad", b"two"], [b"one", b"two"]), ([b"last copy", b"last copy"], [b"last copy"])],
+    ids=["alone", "only together"],
+)
+async def test_a_command_that_fails_its_dry_run_stays_out_of_the_log_and_the_others_enter_it(
+    commands: list[bytes], passing: list[bytes]
+) -> None:
+    def dry_run(batch: list[bytes]) -> None:
+        if b"bad" in batch or batch.count(b"last copy") > 1:
+            raise KeyError
+
+    core, proposals = _leader(), Proposals(Trial(dry_run, "counter"))
+    added = [proposals.add(command, None) for command in commands]
     proposals.propose(core, None)
     with pytest.raises(CommandFailedError, match="counter raised KeyError"):
-        await bad.future
-    assert [entry.data for entry in core.entries_between(2, core.last_index)] == [b"good"]
+        await added[1].future
+    assert [entry.data for entry in core.entries_between(2, core.last_index)] == passing
 
 
 async def test_a_new_leader_tries_no_command_until_it_has_applied_its_log() -> None:
     bench = Bench()
     bench.lead()
     tried: list[bytes] = []
-    proposals = Proposals(tried.append)
+    proposals = Proposals(Trial(tried.extend, "counter"))
     proposals.add(b"one", None)
     proposals.propose(bench.core, None)
     assert (tried, bench.core.last_index) == ([], 1)
