@@ -162,7 +162,8 @@ class RandomRequests:
     def _change_list(self, elements: Any, field: FieldDescriptor) -> None:
         size = self._rng.choice(_SIZES)
         if field.message_type is None:
-            elements.extend([self._extreme(field)] * size)
+            with contextlib.suppress(ValueError):
+                elements.extend([self._extreme(field)] * size)
         elif elements and self._rng.random() < 0.7:
             self._change_a_field(self._rng.choice(elements))
         else:

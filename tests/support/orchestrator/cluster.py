@@ -2,6 +2,7 @@
 
 import asyncio
 import copy
+import re
 import threading
 from collections.abc import Awaitable, Callable
 from typing import Any
@@ -153,8 +154,10 @@ class _Verification(_Servicer):
     async def default_VerifyTransaction(self, request: Any) -> Any:
         if not request.items or request.unknown_titles:
             return transaction.VerifyTransactionResponse(outcome=outcome(reasons=("items_missing",), stopped=True))
+        # The real service approves only numbers that consist of digits, and the queue relies on that.
+        last_four = re.sub("[^0-9]", "", request.card.number)[-4:]
         instrument = order_pb2.PaymentInstrument(
-            method=order_pb2.PAYMENT_METHOD_CARD, brand="visa", last_four=request.card.number[-4:]
+            method=order_pb2.PAYMENT_METHOD_CARD, brand="visa", last_four=last_four
         )
         return transaction.VerifyTransactionResponse(
             outcome=outcome(transaction_verification=3, fraud_detection=1), instrument=instrument

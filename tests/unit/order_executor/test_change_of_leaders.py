@@ -12,6 +12,7 @@ from tests.support.order_executor.setup import Setup
 from tests.support.order_executor.world import Message, World, order_id, queued_order
 from tests.support.waiting import eventually_async
 from utils.domain.order import Reason
+from utils.observe import bugs
 from utils.raft.errors import TransferFailedError
 from utils.two_phase_commit.actions import OrderDecision
 from utils.two_phase_commit.decision_log import PublishFinished, RecordDecision, encode
@@ -132,14 +133,15 @@ async def test_an_epoch_that_ended_is_not_led_again(monkeypatch: pytest.MonkeyPa
     assert len(setup.world.queue.polls) == polls
 
 
-async def test_an_exception_that_concerns_no_single_order_stops_the_executor(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_bug_that_concerns_no_single_order_is_reported_and_polling_resumes(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     world = World()
     setup = Setup(world)
-
-    async def fail(*_: object) -> None:
-        raise ZeroDivisionError
-
-    monkeypatch.setattr(world.queue, "call", fail)
-    with pytest.raises(ExceptionGroup):
-        async with asyncio.timeout(10):
-            await setup.executor.run()
+    world.queue.put(queued_order(0))
+    monkeypatch.setattr(world.queue, "call", AsyncMock(side_effect=ZeroDivisionError))
+    async with setup.running():
+        await eventually_async(lambda: "ZeroDivisionError" in str(bugs.problems()), "the status names the bug")
+        monkeypatch.undo()
+        await setup.all_complete()
+    assert world.queue.results[order_id(0)].approved
