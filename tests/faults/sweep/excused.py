@@ -30,6 +30,8 @@ _EXCUSED_BY_REASON: Final = {
     "order. A real bug there is every order's.": (
         "*/*Machine.apply/raise",
         "*/*Machine.restore/raise",
+        "*/db_node.database_machine:DatabaseMachine._load/raise",
+        "*/utils.two_phase_commit.*.__init__/raise",
         "*/utils.two_phase_commit.io.journal:Journal.load/raise",
         "*/db_node.values:footprint/*",
         "*/utils.domain.order_ids:_first_digits/none",

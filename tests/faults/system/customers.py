@@ -323,6 +323,8 @@ class Customers:
     async def _await_outcome(self, order: Order, record: pb.OrderRecord) -> None:
         while record.state == pb.OrderRecord.STATE_PENDING:
             record = await self.look_up(order, wait_ms=_POLL_MS)
+        # The orchestrator, too, takes an empty record for a bug, and not for a rejection.
+        assert record.state != pb.OrderRecord.STATE_UNSPECIFIED, f"the record of {order.order_id} is empty"
         order.outcome = record
         order.completed_at_s = self._system.now_s
         self._note("SEES THE OUTCOME", order, waited_s=round(order.completed_at_s - order.placed_at_s, 3))
