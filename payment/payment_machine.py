@@ -107,10 +107,9 @@ class PaymentMachine:
         self.is_rebuilding = True
 
     def apply(self, index: int, command: bytes) -> Result:
-        decoded = COMMAND.decode(command)
         with self.journal.transaction():
             finished = self.records.finished
-            result = self._apply(decoded.change, decoded.gateway)
+            result = self._apply_entry(command)
             has_advanced = self.records.finished != finished
             if has_advanced:
                 self._make_room(self.records.evict_finished())
@@ -121,16 +120,15 @@ class PaymentMachine:
     def dry_run(self, entries: Sequence[bytes]) -> None:
         """Implements utils.raft.state_machine.Checked, with a transaction that is rolled back."""
         order_ids = order_ids_in(entries)
-        commands = list(map(COMMAND.decode, entries))
         is_rebuilding = self.is_rebuilding
         self.journal.database.execute("BEGIN")
         try:
-            for command in commands:
-                self._apply(command.change, command.gateway)
+            for entry in entries:
+                self._apply_entry(entry)
             # An abort can enter the log before a Prepare is applied, and its own dry run then finds no hold.
             held = filter(None, map(self.records.get, order_ids))
             aborts = tuple(Decision(record.attempt, commit=False) for record in held if record.work is not None)
-            self._apply(Decide(aborts), commands[-1].gateway)
+            self._apply(Decide(aborts), COMMAND.decode(entries[-1]).gateway)
         finally:
             self.journal.database.rollback()
             self.is_rebuilding = is_rebuilding
@@ -159,6 +157,10 @@ class PaymentMachine:
         limits = (self.retention.payments_max, self.retention.evicted_below)
         header = (self.is_rebuilding, self.records.finished.stored, limits)
         return chain([header], _rows(self.journal.database.serialize()))
+
+    def _apply_entry(self, entry: bytes) -> Result:
+        command = COMMAND.decode(entry)
+        return self._apply(command.change, command.gateway)
 
     def _apply(self, change: Change, gateway: SimulatedGateway) -> Result:
         payments = Payments(self.journal.database, gateway)
