@@ -52,7 +52,6 @@ _EXCUSED_BY_REASON: Final = {
     "This is the code that contains or reports a bug, so nothing is left to contain its own.": (
         "*/order_executor.leader_epoch:LeaderEpoch._carry_out/raise",
         "*/order_executor.leader_epoch:LeaderEpoch.perform/raise",
-        "*/*:UnarchivedOrders.matching/raise",
         "*/utils.codec:Codec.encode/type",
         "*/utils.observe.metrics:record/raise",
         "checkout/orchestrator.app:_Application.*",

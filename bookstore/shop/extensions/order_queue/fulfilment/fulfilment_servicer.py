@@ -221,9 +221,9 @@ async def _list_orders(
             continue
         if isinstance(stored, SkippedOrder):
             skipped.add(stored)
-        elif record := unarchived.matching(wanted, stored, skipped):
-            found.append(record)
-    found.sort(key=wanted.rank)
+            continue
+        with skipped.on_bug(stored.order_id, stored.position):
+            unarchived.insert_if_wanted(found, wanted, stored)
 
     last = _end_of_page(wanted, count, found, archived)
     page = [record for record in found if last is None or wanted.rank(record) <= wanted.rank(last)]

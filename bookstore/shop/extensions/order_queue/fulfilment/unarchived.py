@@ -56,20 +56,19 @@ class UnarchivedOrders:
         """Returns the first `count` matching orders. One for which the filter meets a bug is added to `skipped`."""
         found = await self._find_pending(wanted, count, skipped)
         async for record in self.completed(skipped):
-            if self.matching(wanted, record, skipped):
-                bisect.insort(found, record, key=wanted.rank)
-                del found[count:]
+            with skipped.on_bug(record.order_id, record.position):
+                self.insert_if_wanted(found, wanted, record)
+            del found[count:]
         return found
 
-    def matching(self, wanted: RecordFilter, record: OrderRecord, skipped: SkippedOrders) -> ShopRecord | None:
-        """Returns the record as a list shows it, or None if the filter leaves it out or it meets a bug."""
-        with skipped.on_bug(record.order_id, record.position):
-            marked = of_type(ShopRecord, self._machine.marked(record))
-            # The caller sorts by this key.
-            of_type(int, wanted.rank(marked))
-            if of_type(bool, wanted.includes(marked)):
-                return marked
-        return None
+    def insert_if_wanted(self, found: list[ShopRecord], wanted: RecordFilter, record: OrderRecord) -> None:
+        """Inserts the record, as a list shows it, into the sorted list `found`, unless the filter leaves it out."""
+        marked = of_type(ShopRecord, self._machine.marked(record))
+        # A wrong rank must fail now, and not when a later order is compared with this one.
+        of_type(int, wanted.rank(marked))
+        if of_type(bool, wanted.includes(marked)):
+            bisect.insort(found, marked, key=wanted.rank)
+            self.read_ids.add(marked.order_id)
 
     async def pending_copies(self, book_keys: Collection[str]) -> Counter[str]:
         """Returns the copies that pending orders want of these books. No keys means all books."""
@@ -86,11 +85,10 @@ class UnarchivedOrders:
     async def _find_pending(self, wanted: RecordFilter, count: int, skipped: SkippedOrders) -> list[ShopRecord]:
         found: list[ShopRecord] = []
         for number, pending in enumerate(self._pending_in_range(wanted), 1):
-            if (record := self.matching(wanted, pending, skipped)) is not None:
-                self.read_ids.add(record.order_id)
-                found.append(record)
-                if len(found) == count:
-                    break
+            with skipped.on_bug(pending.order_id, pending.position):
+                self.insert_if_wanted(found, wanted, pending)
+            if len(found) == count:
+                break
             if number % _PENDING_SLICE == 0:
                 await asyncio.sleep(0)
         return found
