@@ -47,12 +47,12 @@ _EXCUSED_BY_REASON: Final = {
     "The wrong result is kept in a cache or a counter, from which other orders get it until the process restarts.": (
         "*/utils.clocks.history:_name*/[nt]*",
         "*/utils.clocks.history:pack/[nt]*",
+        "*/utils.codec:Codec.encode/[nt]*",
         "checkout/fraud_detection.velocity:*._peak/[nt]*",
     ),
     "This is the code that contains or reports a bug, so nothing is left to contain its own.": (
         "*/order_executor.leader_epoch:LeaderEpoch._carry_out/raise",
         "*/order_executor.leader_epoch:LeaderEpoch.perform/raise",
-        "*/utils.codec:Codec.encode/type",
         "*/utils.observe.metrics:record/raise",
         "checkout/orchestrator.app:_Application.*",
         "checkout/utils.api.origins:*",
