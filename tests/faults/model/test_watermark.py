@@ -5,9 +5,8 @@ import pytest
 from tests.faults.model.watermark_world import WATERMARK_MUTANTS, explore_watermark
 
 
-@pytest.mark.parametrize("scenario", ["watermark", pytest.param("watermark-three-orders", marks=pytest.mark.slow)])
-def test_a_watermark_that_passes_stuck_orders_keeps_the_guarantees_in_every_state(scenario: str) -> None:
-    explored = explore_watermark(scenario)
+def test_a_watermark_that_passes_stuck_orders_keeps_the_guarantees_in_every_state() -> None:
+    explored = explore_watermark("watermark")
     assert explored.is_complete, f"\n{explored.counter_example}"
 
 

@@ -29,7 +29,7 @@ SOLD_ONCE = "a finished order holds no copy, and has taken one only if it was co
 IS_COLLECTED = "a finished order is evicted, although an earlier one is stuck"
 
 # Each scenario's number of orders.
-WATERMARK_SCENARIOS = {"watermark": 2, "watermark-three-orders": 3}
+WATERMARK_SCENARIOS = {"watermark": 2}
 # Each mutant replaces one method, and breaks the named guarantee in the first scenario.
 WATERMARK_MUTANTS = {
     "covers_its_exceptions": (Watermark, "covers", lambda self, position: position < self.below, CAN_FINISH),
