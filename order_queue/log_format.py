@@ -22,6 +22,7 @@ _ORDER_FIELDS_SINCE: Final[dict[str, int]] = {
     "terms.seller.note": 15,
 }
 _RECOVERY_SINCE: Final = 15
+# Earlier releases know only a single position, so no watermark has exceptions below this format level.
 EXCEPTIONS_SINCE: Final = 18
 # Every program that wrote an earlier version had the shop.
 _FIRST_VERSION: Final = 17

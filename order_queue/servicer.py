@@ -23,7 +23,6 @@ from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import FailedPrecondition, Internal, NotLeader, ResourceExhausted
 from utils.rpc.skipped_orders import of_type
 from utils.two_phase_commit.convert import watermark_to_proto
-from utils.two_phase_commit.watermark import EXCEPTIONS_LEVEL
 from utils.wire.convert import onward_clock_to_proto, packed_history_from_proto, queued_order_to_proto
 
 log = get_logger()
@@ -207,7 +206,9 @@ class QueueServicer(StatusServicer):
             # An order that has just completed is still pending in the backup, which needs its decision.
             return pb.DequeueResponse()
         ended = self._queue.completed(self._replica.last_applied + 1, self._claims.held)
-        with_exceptions = watermark_to_proto(ended) if self._machine.active_level >= EXCEPTIONS_LEVEL else None
+        with_exceptions = (
+            watermark_to_proto(ended) if self._machine.active_level >= log_format.EXCEPTIONS_SINCE else None
+        )
         response = pb.DequeueResponse(ended_below=ended.first_uncovered, ended=with_exceptions)
         for record in records:
             try:

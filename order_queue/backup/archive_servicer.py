@@ -3,7 +3,7 @@
 from typing import Final
 
 from order_queue import validation
-from order_queue.records.watermark import Watermark
+from order_queue.records.watermark import RecordWatermark
 from order_queue.replica import QueueReplica
 from utils.domain.order_record import OrderRecord
 from utils.identity.permissions import ORDER_QUEUE
@@ -54,7 +54,7 @@ class ArchiveServicer(archive_pb2_grpc.ArchiveServiceServicer):
         if request.recorded_up_to > self._replica.last_applied:
             raise InvalidArgument(f"the queue's log has not reached index {request.recorded_up_to}")
         _check_text("location", request.location)
-        covered = Watermark(request.recorded_up_to, tuple(map(validation.order_id, request.except_ids)))
+        covered = RecordWatermark(request.recorded_up_to, tuple(map(validation.order_id, request.except_ids)))
         if self._replica.keeper is not None:
             with self._replica.keeper_errors():
                 await self._replica.keeper.record_backup(covered, request.location)

@@ -21,7 +21,7 @@ from order_queue.machine import QueueMachine
 from order_queue.records.archive_store import ArchiveStore, LastBackup
 from order_queue.records.failing_rows import write_all_possible
 from order_queue.records.record_store import STORE_ERRORS
-from order_queue.records.watermark import Watermark, passing, recorded_up_to
+from order_queue.records.watermark import RecordWatermark, passing, recorded_up_to
 from order_queue.wakeups import UNRECORDED, Wakeups
 from utils.domain.order_record import OrderRecord
 from utils.observe.logging import get_logger
@@ -122,7 +122,7 @@ class ArchiveKeeper:
             self.missing = len(self.outdated_ids)
         log.warning("the owner has accepted the loss of order records", orders=orders)
 
-    async def clear_for_eviction(self, up_to_index: int, orders_max: int, *, is_forced: bool) -> Watermark:
+    async def clear_for_eviction(self, up_to_index: int, orders_max: int, *, is_forced: bool) -> RecordWatermark:
         """Returns up to where orders may be evicted, after making sure that PostgreSQL has them.
 
         `is_forced` means that the queue is out of memory. A live shop then evicts even what no backup has.
@@ -140,7 +140,7 @@ class ArchiveKeeper:
             # The next check counts these orders, and the next eviction passes them.
             self._compared = None
         if failed_ids or not records:
-            return Watermark(0)
+            return RecordWatermark(0)
         if unprotected := sum(not backup.has(record) for record in records):
             await self._store.add_unprotected(unprotected)
             if self._machine.is_live:
@@ -155,13 +155,13 @@ class ArchiveKeeper:
         absent = self.missing - len(self.outdated_ids) + last.accepted_loss
         return LastBackup(unprotected=max(0, evicted - absent), accepted_loss=last.accepted_loss, problem=last.problem)
 
-    def recorded(self) -> Watermark:
+    def recorded(self) -> RecordWatermark:
         """Returns what PostgreSQL has, and so what a backup of its tables would cover."""
         last_applied = self._node.status.last_applied + self._machine.skipped
         up_to_index = recorded_up_to(self._machine, last_applied, self.failing_ids)
         return passing(self._machine, up_to_index, self.failing_ids | self._unrepaired_ids)
 
-    async def record_backup(self, covered: Watermark, location: str = "") -> None:
+    async def record_backup(self, covered: RecordWatermark, location: str = "") -> None:
         await self.check()
         await self._store.record_backup(covered.up_to_index, location, covered.except_ids)
 

@@ -13,12 +13,12 @@ from order_queue.machine import QueueMachine
 EXCEPTIONS_MAX: Final = 100
 
 
-class Watermark(NamedTuple):
+class RecordWatermark(NamedTuple):
     up_to_index: int
     except_ids: tuple[str, ...] = ()
 
 
-def passing(machine: QueueMachine, up_to_index: int, order_ids: Iterable[str]) -> Watermark:
+def passing(machine: QueueMachine, up_to_index: int, order_ids: Iterable[str]) -> RecordWatermark:
     """Returns the highest watermark up to that index that does not cover these orders' latest changes.
 
     It stops before an order that cannot be an exception, because the list is full or its format is not active.
@@ -29,7 +29,7 @@ def passing(machine: QueueMachine, up_to_index: int, order_ids: Iterable[str]) -
     if len(changes) > room:
         first_without_room, _ = changes[room]
         up_to_index = min(up_to_index, first_without_room - 1)
-    return Watermark(up_to_index, tuple(order_id for index, order_id in changes if index <= up_to_index))
+    return RecordWatermark(up_to_index, tuple(order_id for index, order_id in changes if index <= up_to_index))
 
 
 def recorded_up_to(machine: QueueMachine, last_applied: int, failing_ids: Collection[str]) -> int:

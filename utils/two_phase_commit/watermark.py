@@ -7,12 +7,8 @@ still running. If the orders at 10, 11 and 14 are done and the one at 12 is stuc
 
 from bisect import bisect_left
 from collections.abc import Iterable
-from typing import Final
 
 import msgspec
-
-# Earlier releases know only a single position, so no watermark has exceptions below this format level.
-EXCEPTIONS_LEVEL: Final = 18
 
 
 class Watermark(msgspec.Struct, frozen=True, array_like=True):

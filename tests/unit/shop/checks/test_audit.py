@@ -35,7 +35,7 @@ from db_node.database_machine import Decide, OrderedCopies, Prepare, Restock
 from db_node.node import _unseeded, seed
 from db_node.witness import DatabaseWitness
 from order_queue.records.archive_store import LastBackup
-from order_queue.records.watermark import Watermark
+from order_queue.records.watermark import RecordWatermark
 from tests.support.bookstore.local_database import LocalDatabase
 from tests.support.fake_stripe import FakeStripe
 from tests.support.order_queue import words
@@ -226,7 +226,7 @@ def test_after_a_loss_is_accepted_only_the_payments_of_the_lost_orders_are_excus
     books.queue.evict(1)
     keeper = AsyncMock(missing=1, outdated_ids=[], has_accepted_changes=False)
     keeper.last_backup.return_value = LastBackup()
-    keeper.recorded = lambda: Watermark(0)
+    keeper.recorded = lambda: RecordWatermark(0)
     keeper.accept_loss.side_effect = lambda orders: setattr(keeper, "missing", keeper.missing - orders)
     postgres = AsyncMock(**{"find.return_value": []})
     replica = ShopReplica(*books.queue.shared, archive=postgres, keeper=keeper)
